@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 
@@ -24,6 +23,7 @@ func ValidateBackoffLimit(path *field.Path, limit int32, template *jobset.JobSet
 		errs = append(errs, field.Invalid(path, limit, fmt.Sprintf(
 			"cannot be combined with the runtime's spec.template.spec.%s, because %s: remove %s or %[1]s", name, why, path)))
 	}
+
 	if template.FailurePolicy != nil {
 		conflict("failurePolicy", "both the controller and JobSet would restart the TrainJob")
 	}
@@ -40,10 +40,12 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 	if limit == nil {
 		return nil
 	}
+
 	path := field.NewPath("spec", "backoffLimit")
 	if job.Spec.BackoffLimit == nil {
 		path = field.NewPath("spec", "runPolicy", "backoffLimit")
 	}
+
 	if errs := ValidateBackoffLimit(path, *limit, &js.Spec); len(errs) > 0 {
 		return errs
 	}
@@ -51,21 +53,27 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 	attempt := strconv.Itoa(int(job.Status.Restarts) + 1)
 	excluded := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{}).ExcludedNodes
 	js.Labels[trainer.LabelAttempt] = attempt
+
 	exclusions := 0
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]
 		pod := &rjob.Template.Spec.Template
 		metav1.SetMetaDataLabel(&rjob.Template.ObjectMeta, trainer.LabelAttempt, attempt)
 		metav1.SetMetaDataLabel(&pod.ObjectMeta, trainer.LabelAttempt, attempt)
+
 		if node := framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode); node != nil {
 			node.Env = injectEnv(node.Env, []corev1.EnvVar{{Name: trainer.EnvAttempt, Value: attempt}})
 		}
-		if exclusions += countNodeSelectorTerms(&pod.Spec) * len(excluded); exclusions > maxExclusions {
+
+		exclusions += countNodeSelectorTerms(&pod.Spec) * len(excluded)
+		if exclusions > maxExclusions {
 			return field.ErrorList{field.Forbidden(replicatedJobsPath.Index(i),
 				"has too many nodeSelectorTerms to add the excluded nodes to each: merge the terms")}
 		}
+
 		avoidNodes(&pod.Spec, excluded)
 	}
+
 	return nil
 }
 
@@ -82,14 +90,24 @@ func avoidNodes(pod *corev1.PodSpec, nodes []trainer.ExcludedNode) {
 	if len(nodes) == 0 || pod.NodeName != "" {
 		return
 	}
-	pod.Affinity = cmp.Or(pod.Affinity, &corev1.Affinity{})
-	pod.Affinity.NodeAffinity = cmp.Or(pod.Affinity.NodeAffinity, &corev1.NodeAffinity{})
+
+	if pod.Affinity == nil {
+		pod.Affinity = &corev1.Affinity{}
+	}
+	if pod.Affinity.NodeAffinity == nil {
+		pod.Affinity.NodeAffinity = &corev1.NodeAffinity{}
+	}
+
 	affinity := pod.Affinity.NodeAffinity
-	required := cmp.Or(affinity.RequiredDuringSchedulingIgnoredDuringExecution, &corev1.NodeSelector{})
-	affinity.RequiredDuringSchedulingIgnoredDuringExecution = required
+	if affinity.RequiredDuringSchedulingIgnoredDuringExecution == nil {
+		affinity.RequiredDuringSchedulingIgnoredDuringExecution = &corev1.NodeSelector{}
+	}
+
+	required := affinity.RequiredDuringSchedulingIgnoredDuringExecution
 	if len(required.NodeSelectorTerms) == 0 {
 		required.NodeSelectorTerms = []corev1.NodeSelectorTerm{{}}
 	}
+
 	// The terms are ORed, and a field requirement takes a single value.
 	for i := range required.NodeSelectorTerms {
 		term := &required.NodeSelectorTerms[i]

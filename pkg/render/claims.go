@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -29,9 +28,13 @@ func addClaims(pod *corev1.PodSpec, node *corev1.Container, claims []trainer.Tra
 	var podClaims []corev1.PodResourceClaim
 	var references []corev1.ResourceClaim
 	for _, claim := range claims {
-		podClaims = append(podClaims, corev1.PodResourceClaim{Name: claim.Name, ResourceClaimTemplateName: &claim.ResourceClaimTemplateName})
+		podClaims = append(podClaims, corev1.PodResourceClaim{
+			Name:                      claim.Name,
+			ResourceClaimTemplateName: &claim.ResourceClaimTemplateName,
+		})
 		references = append(references, corev1.ResourceClaim{Name: claim.Name})
 	}
+
 	pod.ResourceClaims = upsert(pod.ResourceClaims, podClaims, podClaimName)
 	node.Resources.Claims = upsert(node.Resources.Claims, references, claimName)
 }
@@ -45,32 +48,44 @@ func countGPUs(objects *Objects, recorded []trainer.ClaimTemplateStatus) (map[st
 		if node == nil {
 			continue
 		}
+
 		if n := len(node.Resources.Claims); n > maxNodeClaims {
-			return nil, field.ErrorList{field.Invalid(
-				replicatedJobsPath.Key(name).Child("template", "spec", "template", "spec", "containers").Key(node.Name).Child("resources", "claims"), n,
+			path := replicatedJobsPath.Key(name).Child("template", "spec", "template", "spec", "containers").Key(node.Name)
+			return nil, field.ErrorList{field.Invalid(path.Child("resources", "claims"), n,
 				fmt.Sprintf("must have at most %d claims, including claims from the TrainJob; "+
 					"combine the device requests into one ResourceClaimTemplate", maxNodeClaims))}
 		}
-		podClaims := indexBy(framework.FindReplicatedJob(&objects.JobSet.Spec, name).Template.Spec.Template.Spec.ResourceClaims, podClaimName)
+
+		rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, name)
+		podClaims := indexBy(rjob.Template.Spec.Template.Spec.ResourceClaims, podClaimName)
 		for _, claim := range node.Resources.Claims {
 			source := podClaims[claim.Name]
 			if source == nil || ptr.Deref(source.ResourceClaimTemplateName, "") == "" {
 				continue // An existing ResourceClaim is shared by all pods, so it is excluded from the per-node GPU count.
 			}
+
 			template := trainer.ClaimTemplateStatus{Name: *source.ResourceClaimTemplateName, Request: claim.Request}
-			list := &objects.UnresolvedTemplates
-			if i := slices.IndexFunc(recorded, func(r trainer.ClaimTemplateStatus) bool {
+			i := slices.IndexFunc(recorded, func(r trainer.ClaimTemplateStatus) bool {
 				return r.Name == template.Name && r.Request == template.Request
-			}); i >= 0 {
-				template, list = recorded[i], &objects.ClaimTemplates
+			})
+
+			list := &objects.UnresolvedTemplates
+			if i >= 0 {
+				template = recorded[i]
+				list = &objects.ClaimTemplates
 			}
+
 			if !slices.Contains(*list, template) {
 				*list = append(*list, template)
 			}
+
 			claimed[name] = min(claimed[name]+int64(template.GPUs), maxGPUsPerNode)
 		}
-		objects.GPUsPerNode = max(objects.GPUsPerNode, int32(min(cmp.Or(framework.GPUs(&node.Resources), claimed[name]), maxGPUsPerNode)))
+
+		gpus := framework.GPUsOrClaimed(&node.Resources, claimed[name])
+		objects.GPUsPerNode = max(objects.GPUsPerNode, int32(min(gpus, maxGPUsPerNode)))
 	}
+
 	return claimed, nil
 }
 
@@ -83,15 +98,29 @@ func ClaimedGPUs(claim *resourcev1.ResourceClaimSpec, request string) int32 {
 	var gpus int64
 	for _, r := range claim.Devices.Requests {
 		exact := r.Exactly
-		if exact == nil || request != "" && request != r.Name ||
-			exact.AllocationMode == resourcev1.DeviceAllocationModeAll || ptr.Deref(exact.AdminAccess, false) {
+		isSelected := request == "" || request == r.Name
+		if exact == nil || !isSelected {
 			continue
 		}
-		if strings.Contains(r.Name, "gpu") || strings.Contains(exact.DeviceClassName, "gpu") || strings.HasPrefix(exact.DeviceClassName, "mig.") {
+		if exact.AllocationMode == resourcev1.DeviceAllocationModeAll || ptr.Deref(exact.AdminAccess, false) {
+			continue
+		}
+
+		isGPUClass := strings.Contains(exact.DeviceClassName, "gpu") || strings.HasPrefix(exact.DeviceClassName, "mig.")
+		if isGPUClass || strings.Contains(r.Name, "gpu") {
 			gpus += min(max(exact.Count, 1), maxGPUsPerNode)
 		}
 	}
+
 	return int32(min(gpus, maxGPUsPerNode))
+}
+
+// podSpecPatch returns the patch of a replicated job's pod spec, or nil if there is none.
+func podSpecPatch(rjob *trainer.ReplicatedJobPatch) *trainer.PodSpecPatch {
+	if rjob.Template == nil || rjob.Template.Spec == nil || rjob.Template.Spec.Template == nil {
+		return nil
+	}
+	return rjob.Template.Spec.Template.Spec
 }
 
 // validateKueueQuotaFields rejects the fields that would let a TrainJob exceed its Kueue quota. Kueue
@@ -100,27 +129,34 @@ func validateKueueQuotaFields(job *trainer.TrainJob) field.ErrorList {
 	if !trainjob.IsQueued(job) {
 		return nil
 	}
+
 	var errs field.ErrorList
 	forbid := func(path *field.Path, isSet bool, fix string) {
 		if isSet {
-			errs = append(errs, field.Forbidden(path, "may not be set when Kueue manages the TrainJob, because Kueue does not count it toward quota; "+fix))
+			errs = append(errs, field.Forbidden(path,
+				"may not be set when Kueue manages the TrainJob, because Kueue does not count it toward quota; "+fix))
 		}
 	}
+
 	const claimsFix = "define the claims in the runtime, or request the devices in spec.trainer.resourcesPerNode"
 	forbid(field.NewPath("spec", "trainer", "resourceClaimsPerNode"),
 		job.Spec.Trainer != nil && len(job.Spec.Trainer.ResourceClaimsPerNode) > 0, claimsFix)
+
 	for i, patch := range job.Spec.RuntimePatches {
 		if isEmptyPatch(&patch) || patch.TrainingRuntimeSpec.Template.Spec == nil {
 			continue
 		}
+
 		for k, rjob := range patch.TrainingRuntimeSpec.Template.Spec.ReplicatedJobs {
-			if rjob.Template == nil || rjob.Template.Spec == nil || rjob.Template.Spec.Template == nil || rjob.Template.Spec.Template.Spec == nil {
+			pod := podSpecPatch(&rjob)
+			if pod == nil {
 				continue
 			}
-			pod := rjob.Template.Spec.Template.Spec
+
 			path := field.NewPath("spec", "runtimePatches").Index(i).Child("trainingRuntimeSpec", "template", "spec", "replicatedJobs").Index(k).
 				Child("template", "spec", "template", "spec")
 			forbid(path.Child("resourceClaims"), len(pod.ResourceClaims) > 0, claimsFix)
+
 			forbidResources := func(list string, containers []trainer.ContainerPatch) {
 				for n, c := range containers {
 					r := ptr.Deref(c.Resources, corev1.ResourceRequirements{})
@@ -128,9 +164,11 @@ func validateKueueQuotaFields(job *trainer.TrainJob) field.ErrorList {
 						"set the resources in the runtime or in spec.trainer.resourcesPerNode")
 				}
 			}
+
 			forbidResources("initContainers", pod.InitContainers)
 			forbidResources("containers", pod.Containers)
 		}
 	}
+
 	return errs
 }

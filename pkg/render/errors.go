@@ -39,8 +39,10 @@ func (e *Error) Error() string {
 			}
 			b.WriteString("; ")
 		}
+
 		b.WriteString(textutil.TruncateValue(text, maxErrorBytes-b.Len()-len(rest)))
 	}
+
 	return b.String()
 }
 

@@ -24,7 +24,9 @@ var mutableFieldRegexp = regexp.MustCompile(`^replicatedJobs\[[^]]*]\.(podMetada
 // versions are not reported. A field that was removed from the patches is not reported either.
 func IgnoredChanges(patches []trainer.RuntimePatch, live, desired *jobset.JobSet) []string {
 	names := sets.New[string]()
-	liveTree, desiredTree := toUnstructuredMap(live), toUnstructuredMap(desired)
+	liveTree := toUnstructuredMap(live)
+	desiredTree := toUnstructuredMap(desired)
+
 	for i := range patches {
 		walkPatch("", patchToUnstructuredMap(&patches[i]), liveTree, desiredTree, func(name string, _, live, desired any) {
 			if !mutableFieldRegexp.MatchString(name) && !reflect.DeepEqual(live, desired) {
@@ -32,6 +34,7 @@ func IgnoredChanges(patches []trainer.RuntimePatch, live, desired *jobset.JobSet
 			}
 		})
 	}
+
 	return sets.List(names)
 }
 
@@ -49,9 +52,16 @@ func PatchedFields(patch *trainer.RuntimePatch) map[string]any {
 
 // mergeKeys maps the name of a list field to its merge key.
 var mergeKeys = map[string]string{
-	"replicatedJobs": "name", "initContainers": "name", "containers": "name", "env": "name",
-	"volumes": "name", "volumeMounts": "mountPath", "imagePullSecrets": "name", "schedulingGates": "name",
-	"resourceClaims": "name", "claims": "name",
+	"replicatedJobs":   "name",
+	"initContainers":   "name",
+	"containers":       "name",
+	"env":              "name",
+	"volumes":          "name",
+	"volumeMounts":     "mountPath",
+	"imagePullSecrets": "name",
+	"schedulingGates":  "name",
+	"resourceClaims":   "name",
+	"claims":           "name",
 }
 
 // pathReplacer shortens a JSON path by removing the nested template segments.
@@ -68,6 +78,7 @@ func walkPatch(path string, patch, a, b map[string]any, visit func(name string, 
 	leaf := func(path string, patch, a, b any) {
 		visit(strings.TrimPrefix(pathReplacer.Replace(path), "."), patch, a, b)
 	}
+
 	for name, value := range patch {
 		switch value := value.(type) {
 		case map[string]any:
@@ -78,7 +89,9 @@ func walkPatch(path string, patch, a, b map[string]any, visit func(name string, 
 				leaf(path+"."+name, value, a[name], b[name])
 				continue
 			}
-			itemsA, itemsB := itemsByKey(a[name], key), itemsByKey(b[name], key)
+
+			itemsA := itemsByKey(a[name], key)
+			itemsB := itemsByKey(b[name], key)
 			for id, item := range itemsByKey(value, key) {
 				itemPath := fmt.Sprintf("%s.%s[%.253v]", path, name, id) // The path is copied for each field, so limit its length.
 				if name == "replicatedJobs" || name == "containers" || name == "initContainers" {

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -43,27 +42,38 @@ func applyFramework(objects *Objects, job *trainer.TrainJob, added framework.Out
 		removeJob(spec, name)
 		objects.JobSet.Annotations[trainer.AnnotationOmittedJobs] = strings.Join(added.Removed, ",")
 	}
+
 	if added.WorkerHook {
 		objects.JobSet.Annotations[trainer.AnnotationWorkerHook] = workerhook.ConfigMapName()
 	}
+
 	if added.DNSHostnames {
 		// The JobSet webhook applies the same default, but the webhook may not be installed.
-		spec.Network = cmp.Or(spec.Network, &jobset.Network{})
-		spec.Network.EnableDNSHostnames = cmp.Or(spec.Network.EnableDNSHostnames, ptr.To(true))
+		if spec.Network == nil {
+			spec.Network = &jobset.Network{}
+		}
+		if spec.Network.EnableDNSHostnames == nil {
+			spec.Network.EnableDNSHostnames = ptr.To(true)
+		}
 	}
 
 	for _, configMap := range added.ConfigMaps {
 		objects.ConfigMaps = append(objects.ConfigMaps, newConfigMap(job, configMap.Name, configMap.Data))
 	}
+
 	if keys := added.Keys; keys != nil {
 		if keys.Alias != "" {
 			renameSecret(spec, keys.Alias, keys.Name)
 		}
-		objects.Keys = &KeySecret{Kind: keys.Kind, Secret: &corev1.Secret{
-			TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},
-			ObjectMeta: newOwnedObjectMeta(job, keys.Name),
-			Immutable:  ptr.To(true),
-		}}
+
+		objects.Keys = &KeySecret{
+			Kind: keys.Kind,
+			Secret: &corev1.Secret{
+				TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},
+				ObjectMeta: newOwnedObjectMeta(job, keys.Name),
+				Immutable:  ptr.To(true),
+			},
+		}
 	}
 }
 
@@ -88,7 +98,11 @@ func WorkerHookConfigMap(js *jobset.JobSet) *corev1.ConfigMap {
 }
 
 func newConfigMap(job *trainer.TrainJob, name string, data map[string]string) *corev1.ConfigMap {
-	return &corev1.ConfigMap{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"}, ObjectMeta: newOwnedObjectMeta(job, name), Data: data}
+	return &corev1.ConfigMap{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
+		ObjectMeta: newOwnedObjectMeta(job, name),
+		Data:       data,
+	}
 }
 
 // removeJob removes a replicated job and all references to it, because JobSet rejects dangling references.
@@ -98,10 +112,12 @@ func removeJob(spec *jobset.JobSetSpec, name string) {
 		rjob := &spec.ReplicatedJobs[i]
 		rjob.DependsOn = slices.DeleteFunc(rjob.DependsOn, func(d jobset.DependsOn) bool { return d.Name == name })
 	}
+
 	isRemoved := func(target string) bool { return target == name }
 	if policy := spec.SuccessPolicy; policy != nil {
 		policy.TargetReplicatedJobs = slices.DeleteFunc(policy.TargetReplicatedJobs, isRemoved)
 	}
+
 	if policy := spec.FailurePolicy; policy != nil {
 		var rules []jobset.FailurePolicyRule
 		for _, rule := range policy.Rules {
@@ -112,8 +128,10 @@ func removeJob(spec *jobset.JobSetSpec, name string) {
 				rules = append(rules, rule)
 			}
 		}
+
 		policy.Rules = rules
 	}
+
 	if spec.Coordinator != nil && spec.Coordinator.ReplicatedJob == name {
 		spec.Coordinator = nil
 	}

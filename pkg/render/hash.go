@@ -21,6 +21,7 @@ func PatchesHash(patches []trainer.RuntimePatch) string {
 			effective = append(effective, patch)
 		}
 	}
+
 	// Marshaling these types cannot fail, and is deterministic because map keys are sorted.
 	data, _ := json.Marshal(effective)
 	sum := sha256.Sum256(data)

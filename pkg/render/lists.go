@@ -27,6 +27,7 @@ func upsert[T any, K comparable](base, overrides []T, key func(*T) K) []T {
 	if len(overrides) == 0 {
 		return base
 	}
+
 	replacements := indexBy(overrides, key)
 	merged := make([]T, 0, len(base)+len(overrides))
 	done := sets.New[K]()
@@ -39,6 +40,7 @@ func upsert[T any, K comparable](base, overrides []T, key func(*T) K) []T {
 			done.Insert(k)
 		}
 	}
+
 	return merged
 }
 

@@ -27,11 +27,13 @@ type merger struct {
 
 // strategicMerge applies patch, whose fields must be a subset of target's, as a strategic merge patch.
 func strategicMerge[T any](m *merger, target *T, patch any, path *field.Path) field.ErrorList {
-	original, changes := toUnstructuredMap(target), toUnstructuredMap(patch)
+	original := toUnstructuredMap(target)
+	changes := toUnstructuredMap(patch)
 	for _, name := range slices.Sorted(maps.Keys(changes)) {
 		if list, _ := original[name].([]any); len(list) == 0 {
 			continue
 		}
+
 		m.mergedItems += countItems(original[name]) + countItems(changes[name])
 		if m.mergedItems > maxMergedItems {
 			return field.ErrorList{field.Forbidden(path.Child(name), fmt.Sprintf(
@@ -39,6 +41,7 @@ func strategicMerge[T any](m *merger, target *T, patch any, path *field.Path) fi
 					"move the items into the runtime", maxMergedItems))}
 		}
 	}
+
 	retainUnionKeys("", changes)
 
 	var result T
@@ -49,6 +52,7 @@ func strategicMerge[T any](m *merger, target *T, patch any, path *field.Path) fi
 	if err != nil {
 		return field.ErrorList{field.Invalid(path, field.OmitValueType{}, "cannot be merged with the runtime: "+err.Error())}
 	}
+
 	*target = result
 	return nil
 }
@@ -60,9 +64,11 @@ func countItems(value any) int {
 	for _, item := range list {
 		count += countItems(item)
 	}
+
 	for _, child := range asMap(value) {
 		count += countItems(child)
 	}
+
 	return count
 }
 
@@ -80,7 +86,9 @@ func retainUnionKeys(name string, value any) {
 			retainUnionKeys(key, child)
 			keys = append(keys, key)
 		}
-		if selectsMember := slices.ContainsFunc(keys, func(key any) bool { return key != "name" }); selectsMember && unionFields.Has(name) {
+
+		selectsMember := slices.ContainsFunc(keys, func(key any) bool { return key != "name" })
+		if selectsMember && unionFields.Has(name) {
 			value["$retainKeys"] = keys
 		}
 	}

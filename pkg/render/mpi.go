@@ -17,12 +17,17 @@ import (
 // replicated job that currently has the label, or nil. The function returns the launcher, or nil if nothing changed.
 func labelMPILauncher(spec *jobset.JobSetSpec, policy *trainer.MLPolicy, labeled *jobset.ReplicatedJob) *jobset.ReplicatedJob {
 	launcher := framework.FindReplicatedJob(spec, framework.MPILauncher)
-	if framework.Name(policy) != "mpi" || launcher == nil || labeled != nil && labeled.Name != framework.MPIWorkers {
+	if framework.Name(policy) != "mpi" || launcher == nil {
 		return nil
 	}
+	if labeled != nil && labeled.Name != framework.MPIWorkers {
+		return nil
+	}
+
 	if labeled != nil {
 		delete(labeled.Template.Labels, trainer.LabelAncestorStep)
 	}
+
 	metav1.SetMetaDataLabel(&launcher.Template.ObjectMeta, trainer.LabelAncestorStep, trainer.StepTrainer)
 	return launcher
 }
@@ -34,10 +39,12 @@ func mpiNodesFromTemplate(spec *jobset.JobSetSpec, policy *trainer.MPIMLPolicySo
 	if workers == nil || podCount(workers) <= 1 {
 		return nil
 	}
+
 	nodes := podCount(workers)
 	if ptr.Deref(policy.RunLauncherAsNode, false) {
 		nodes++
 	}
+
 	return ptr.To(int32(min(nodes, math.MaxInt32)))
 }
 

@@ -24,12 +24,16 @@ func validateNameLengths(spec *jobset.JobSetSpec) field.ErrorList {
 	if network := spec.Network; network != nil && tooLong(network.Subdomain) {
 		return invalid(field.NewPath("spec", "template", "spec", "network", "subdomain"), network.Subdomain)
 	}
+
 	for i := range spec.ReplicatedJobs {
-		rjob, path := &spec.ReplicatedJobs[i], replicatedJobsPath.Index(i)
+		rjob := &spec.ReplicatedJobs[i]
+		path := replicatedJobsPath.Index(i)
 		if tooLong(rjob.Name) {
 			return invalid(path.Child("name"), rjob.Name)
 		}
-		pod, path := &rjob.Template.Spec.Template.Spec, path.Child("template", "spec", "template", "spec")
+
+		pod := &rjob.Template.Spec.Template.Spec
+		path = path.Child("template", "spec", "template", "spec")
 		if k := slices.IndexFunc(pod.InitContainers, func(c corev1.Container) bool { return tooLong(c.Name) }); k >= 0 {
 			return invalid(path.Child("initContainers").Index(k).Child("name"), pod.InitContainers[k].Name)
 		}
@@ -37,6 +41,7 @@ func validateNameLengths(spec *jobset.JobSetSpec) field.ErrorList {
 			return invalid(path.Child("containers").Index(k).Child("name"), pod.Containers[k].Name)
 		}
 	}
+
 	return nil
 }
 
@@ -46,7 +51,8 @@ func longestPodName(jobSet string, rjob *jobset.ReplicatedJob) string {
 	name := fmt.Sprintf("%s-%s-%d", jobSet, rjob.Name, max(rjob.Replicas, 1)-1)
 	if job := &rjob.Template.Spec; ptr.Deref(job.CompletionMode, batchv1.IndexedCompletion) == batchv1.IndexedCompletion {
 		// If there are no pods, use the index -1 to match the JobSet webhook.
-		name = fmt.Sprintf("%s-%d", name, ptr.Deref(job.Completions, ptr.Deref(job.Parallelism, 1))-1)
+		pods := ptr.Deref(job.Completions, ptr.Deref(job.Parallelism, 1))
+		name = fmt.Sprintf("%s-%d", name, pods-1)
 	}
 	return name + "-xxxxx"
 }
@@ -60,13 +66,16 @@ func validatePodNames(js *jobset.JobSet) field.ErrorList {
 		if len(validation.IsDNS1035Label(name)) == 0 {
 			continue
 		}
+
 		problem := "must be a DNS-1035 label (lowercase alphanumeric characters or '-', starting with a letter)"
 		if len(name) > limit {
 			problem = fmt.Sprintf("has %d characters and exceeds the limit of %d: shorten the name of the TrainJob or the replicatedJob by %d",
 				len(name), limit, len(name)-limit)
 		}
+
 		return field.ErrorList{field.Invalid(field.NewPath("metadata", "name"), textutil.TruncateValue(js.Name, maxValueBytes),
 			fmt.Sprintf("generated pod name %s %s", textutil.TruncateValue(name, 2*maxValueBytes), problem))}
 	}
+
 	return nil
 }

@@ -23,11 +23,13 @@ func applyPatches(js *jobset.JobSet, patches []trainer.RuntimePatch) field.Error
 		if isEmptyPatch(&patches[i]) {
 			continue
 		}
+
 		template := patches[i].TrainingRuntimeSpec.Template.DeepCopy() // Avoid sharing memory with the JobSet.
 		mergeMetadata(&js.ObjectMeta, template.Metadata)
 		if template.Spec == nil {
 			continue
 		}
+
 		path := field.NewPath("spec", "runtimePatches").Index(i).Child("trainingRuntimeSpec", "template", "spec", "replicatedJobs")
 		for k := range template.Spec.ReplicatedJobs {
 			if len(errs) >= framework.MaxErrors {
@@ -36,6 +38,7 @@ func applyPatches(js *jobset.JobSet, patches []trainer.RuntimePatch) field.Error
 			errs = append(errs, m.applyJobPatch(&js.Spec, &template.Spec.ReplicatedJobs[k], path.Index(k))...)
 		}
 	}
+
 	return errs
 }
 
@@ -45,9 +48,13 @@ func isEmptyPatch(patch *trainer.RuntimePatch) bool {
 	if patch.TrainingRuntimeSpec == nil || patch.TrainingRuntimeSpec.Template == nil {
 		return true
 	}
-	metadata, spec := patch.TrainingRuntimeSpec.Template.Metadata, patch.TrainingRuntimeSpec.Template.Spec
-	return (metadata == nil || len(metadata.Labels)+len(metadata.Annotations) == 0) &&
-		(spec == nil || len(spec.ReplicatedJobs) == 0)
+
+	metadata := patch.TrainingRuntimeSpec.Template.Metadata
+	spec := patch.TrainingRuntimeSpec.Template.Spec
+	patchesMetadata := metadata != nil && len(metadata.Labels)+len(metadata.Annotations) > 0
+	patchesJobs := spec != nil && len(spec.ReplicatedJobs) > 0
+
+	return !patchesMetadata && !patchesJobs
 }
 
 func (m *merger) applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.ReplicatedJobPatch, path *field.Path) field.ErrorList {
@@ -72,8 +79,11 @@ func (m *merger) applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.Replicate
 	if patch.Template.Spec == nil || patch.Template.Spec.Template == nil {
 		return nil
 	}
-	pod, template := patch.Template.Spec.Template, &rjob.Template.Spec.Template
+
+	pod := patch.Template.Spec.Template
+	template := &rjob.Template.Spec.Template
 	mergeMetadata(&template.ObjectMeta, pod.Metadata)
+
 	if pod.Spec == nil {
 		return nil
 	}
@@ -92,12 +102,17 @@ func (m *merger) applyPodPatch(pod *corev1.PodSpec, patch *trainer.PodSpecPatch,
 		m.applyContainerPatches(pod.InitContainers, patch.InitContainers, path, "initContainers"),
 		m.applyContainerPatches(pod.Containers, patch.Containers, path, "containers"),
 	)
+
 	pod.Tolerations = appendMissing(pod.Tolerations, patch.Tolerations, tolerationKey)
 	if patch.ServiceAccountName != nil {
 		pod.DeprecatedServiceAccount = ""
 	}
+
 	remaining := *patch
-	remaining.InitContainers, remaining.Containers, remaining.Tolerations = nil, nil, nil
+	remaining.InitContainers = nil
+	remaining.Containers = nil
+	remaining.Tolerations = nil
+
 	return append(errs, strategicMerge(m, pod, &remaining, path)...)
 }
 
@@ -111,6 +126,7 @@ func (m *merger) applyContainerPatches(
 		if len(errs) >= framework.MaxErrors {
 			break
 		}
+
 		container := byName[patch.Name]
 		if container == nil {
 			errs = append(errs, newNotFoundError(path.Index(i).Child("name"), patch.Name, fmt.Sprintf(
@@ -118,9 +134,12 @@ func (m *merger) applyContainerPatches(
 					"then remove and re-add the patch", fieldName, framework.ContainerNames(containers))))
 			continue
 		}
+
 		mergeResources(&container.Resources, patch.Resources)
 		patch.Resources = nil
+
 		errs = append(errs, strategicMerge(m, container, &patch, path.Index(i))...)
 	}
+
 	return errs
 }

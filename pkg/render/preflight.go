@@ -33,9 +33,11 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	if value == "" || value == "false" {
 		return nil
 	}
+
 	pod := &framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob).Template.Spec.Template.Spec
 	check := framework.FindContainer(pod.InitContainers, trainer.ContainerPreflight)
 	node := framework.FindContainer(pod.Containers, trainer.ContainerNode)
+
 	path := field.NewPath("spec", "template", "metadata", "annotations").Key(trainer.AnnotationPreflightInherit)
 	if value != "true" {
 		return field.ErrorList{field.NotSupported(path, value, []string{"true", "false"})}
@@ -44,11 +46,13 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 		return field.ErrorList{field.Invalid(path, value, "cannot be combined with mlPolicy.torch.elasticPolicy, because preflight "+
 			"checks all pods together and elastic pods start at different times: remove the annotation or the elasticPolicy")}
 	}
+
 	if check == nil || node == nil || ptr.Deref(check.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways {
 		return field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
 			"replicatedJob %s must have a container named %s and an init container named %s that is not a sidecar",
 			objects.TrainerJob, trainer.ContainerNode, trainer.ContainerPreflight))}
 	}
+
 	usesVolumeName := slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == preflightVolume })
 	if check.Image == "" || usesVolumeName || framework.FindContainer(pod.InitContainers, preflightInstaller) != nil {
 		return field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
@@ -59,12 +63,14 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	installer := newPreflightInstaller(check.DeepCopy(), node.DeepCopy())
 	inheritFromNode(check, node.DeepCopy(), preflightEnv(job, node, claimedGPUs))
 	applyDNSFallback(check, node)
+
 	i := slices.IndexFunc(pod.InitContainers, func(c corev1.Container) bool { return c.Name == trainer.ContainerPreflight })
 	pod.InitContainers = slices.Insert(pod.InitContainers, i, installer)
 	pod.Volumes = append(pod.Volumes, corev1.Volume{
 		Name:         preflightVolume,
 		VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: new(resource.MustParse("64Mi"))}},
 	})
+
 	return nil
 }
 
@@ -96,21 +102,36 @@ func inheritFromNode(check, node *corev1.Container, env []corev1.EnvVar) {
 	check.EnvFrom = append(node.EnvFrom, check.EnvFrom...)
 
 	inherited := slices.DeleteFunc(node.Env, func(env corev1.EnvVar) bool { return strings.HasPrefix(env.Name, "PREFLIGHT_") })
-	check.Env = upsert(upsert(inherited, env, envName), check.Env, envName)
+	inherited = upsert(inherited, env, envName)
+	check.Env = upsert(inherited, check.Env, envName)
+
 	binary := corev1.VolumeMount{Name: preflightVolume, MountPath: preflightDir}
 	check.VolumeMounts = upsert(node.VolumeMounts, append(check.VolumeMounts, binary), mountPath)
 }
 
 // applyDNSFallback lets preflight write the training container's /etc/hosts, if it has a fallback address for pod 0.
 func applyDNSFallback(check, node *corev1.Container) {
-	const hostsPath, hostsFile = "/etc/hosts", "hosts"
-	hasFallback := slices.ContainsFunc(check.Env, func(env corev1.EnvVar) bool { return env.Name == "PREFLIGHT_DNS_FALLBACK_ADDR" })
-	hasOwnHosts := slices.ContainsFunc(node.VolumeMounts, func(mount corev1.VolumeMount) bool { return mount.MountPath == hostsPath })
+	const (
+		hostsPath = "/etc/hosts"
+		hostsFile = "hosts"
+	)
+
+	hasFallback := slices.ContainsFunc(check.Env, func(env corev1.EnvVar) bool {
+		return env.Name == "PREFLIGHT_DNS_FALLBACK_ADDR"
+	})
+	hasOwnHosts := slices.ContainsFunc(node.VolumeMounts, func(mount corev1.VolumeMount) bool {
+		return mount.MountPath == hostsPath
+	})
 	if !hasFallback || hasOwnHosts {
 		return
 	}
+
 	check.Env = append(check.Env, corev1.EnvVar{Name: "PREFLIGHT_HOSTS_FILE", Value: preflightDir + "/" + hostsFile})
-	node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: preflightVolume, MountPath: hostsPath, SubPath: hostsFile})
+	node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{
+		Name:      preflightVolume,
+		MountPath: hostsPath,
+		SubPath:   hostsFile,
+	})
 }
 
 // preflightEnv returns the environment variables that pass the training container's configuration to the preflight checks.
@@ -122,10 +143,14 @@ func preflightEnv(job *trainer.TrainJob, node *corev1.Container, claimedGPUs int
 			mounts = append(mounts, mount.MountPath)
 		}
 	}
+
 	env := []corev1.EnvVar{
 		{Name: "PREFLIGHT_MOUNTS", Value: strings.Join(mounts, ",")},
 		{Name: "PREFLIGHT_TRAINJOB_UID", Value: string(job.UID)},
-		{Name: "PREFLIGHT_NODE", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "spec.nodeName"}}},
+		{
+			Name:      "PREFLIGHT_NODE",
+			ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "spec.nodeName"}},
+		},
 		// Otherwise the container runtime rejects an image that needs a newer driver before preflight can report the mismatch.
 		{Name: "NVIDIA_DISABLE_REQUIRE", Value: "1"},
 	}
@@ -141,11 +166,14 @@ func preflightEnv(job *trainer.TrainJob, node *corev1.Container, claimedGPUs int
 			otherDevices = true
 		}
 	}
-	if gpus > 0 || !otherDevices && len(node.Resources.Claims) == 0 {
+
+	mayHaveOtherGPUs := otherDevices || len(node.Resources.Claims) > 0
+	if gpus > 0 || !mayHaveOtherGPUs {
 		env = append(env, corev1.EnvVar{Name: "PREFLIGHT_GPU_COUNT", Value: strconv.FormatInt(gpus, 10)})
 	}
 	if gpus == 0 && claimedGPUs > 0 {
 		env = append(env, corev1.EnvVar{Name: "PREFLIGHT_CLAIMED_GPUS", Value: strconv.FormatInt(claimedGPUs, 10)})
 	}
+
 	return env
 }

@@ -37,6 +37,7 @@ func (o *Objects) EnableProgressReporting(job *trainer.TrainJob, server string) 
 	if rjob == nil {
 		return
 	}
+
 	metav1.SetMetaDataAnnotation(&o.JobSet.ObjectMeta, trainer.AnnotationProgress, "true")
 
 	volume := corev1.Volume{Name: ProgressVolume}
@@ -52,6 +53,7 @@ func (o *Objects) EnableProgressReporting(job *trainer.TrainJob, server string) 
 			Optional:             ptr.To(true), // Progress reporting must never block a pod.
 		}},
 	}}
+
 	pod := &rjob.Template.Spec.Template.Spec
 	pod.Volumes = upsert(pod.Volumes, []corev1.Volume{volume}, volumeName)
 	for i := range pod.Containers {

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -27,14 +26,22 @@ var replicatedJobsPath = field.NewPath("spec", "template", "spec", "replicatedJo
 
 // Runtime is a runtime read from a snapshot or from the cluster. Spec might not have the CRD defaults applied.
 type Runtime struct {
-	Kind, Name          string
-	Labels, Annotations map[string]string
-	Spec                trainer.TrainingRuntimeSpec
+	Kind        string
+	Name        string
+	Labels      map[string]string
+	Annotations map[string]string
+	Spec        trainer.TrainingRuntimeSpec
 }
 
 // FromSnapshot converts a decoded snapshot to a Runtime. The result shares memory with r.
 func FromSnapshot(r *runtimesnapshot.Runtime) Runtime {
-	return Runtime{Kind: r.Kind, Name: r.Metadata.Name, Labels: r.Metadata.Labels, Annotations: r.Metadata.Annotations, Spec: r.Spec}
+	return Runtime{
+		Kind:        r.Kind,
+		Name:        r.Metadata.Name,
+		Labels:      r.Metadata.Labels,
+		Annotations: r.Metadata.Annotations,
+		Spec:        r.Spec,
+	}
 }
 
 // Objects is the result of rendering. It does not share memory with the inputs.
@@ -87,6 +94,7 @@ func (o *Objects) All() []any {
 	if o.Keys != nil {
 		all = append(all, o.Keys.Secret)
 	}
+
 	return append(all, o.JobSet)
 }
 
@@ -99,15 +107,19 @@ func (o *Objects) YAML() ([]byte, error) {
 			return nil, err
 		}
 		delete(content, "status")
+
 		if cm, ok := object.(*corev1.ConfigMap); ok && workerhook.IsConfigMapName(cm.Name) {
 			delete(content, "data")
 		}
+
 		document, err := yaml.Marshal(content)
 		if err != nil {
 			return nil, err
 		}
+
 		stream = slices.Concat(stream, []byte("---\n"), document)
 	}
+
 	return stream, nil
 }
 
@@ -129,13 +141,16 @@ func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 		// Rendering copies some values into many containers, so the JobSet can be much larger than its inputs.
 		errs = tooLarge(field.NewPath("spec"), "the JobSet", untrusted.CheckSize(objects.JobSet))
 	}
+
 	if len(errs) > 0 {
 		return nil, &Error{Runtime: runtime.Kind + " " + runtime.Name, Errs: errs}
 	}
+
 	delete(objects.JobSet.Annotations, trainjob.AnnotationElasticNodes)
 	if elastic := objects.Elastic; elastic != nil {
 		trainjob.SetElasticBounds(objects.JobSet, elastic.MinNodes, elastic.MaxNodes)
 	}
+
 	return objects, nil
 }
 
@@ -147,28 +162,41 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 	if errs := validateNameLengths(&runtime.Template.Spec); len(errs) > 0 {
 		return nil, errs
 	}
+
 	js := newJobSet(job, runtime)
-	if errs := append(applyPatches(js, job.Spec.RuntimePatches), validateKueueQuotaFields(job)...); len(errs) > 0 {
+	errs := applyPatches(js, job.Spec.RuntimePatches)
+	errs = append(errs, validateKueueQuotaFields(job)...)
+	if len(errs) > 0 {
 		return nil, errs
 	}
 	setControllerMetadata(js, job)
 
 	trainerJob, node, errs := findStep(&js.Spec, trainer.StepTrainer, trainer.ContainerNode)
-	if errs = append(errs, applyInitializers(&js.Spec, job.Spec.Initializer)...); len(errs) > 0 {
+	errs = append(errs, applyInitializers(&js.Spec, job.Spec.Initializer)...)
+	if len(errs) > 0 {
 		return nil, errs
 	}
+
 	policy := runtime.MLPolicy.DeepCopy()
 	if launcher := labelMPILauncher(&js.Spec, policy, trainerJob); launcher != nil {
 		if trainerJob == nil {
-			policy.NumNodes = cmp.Or(mpiNodesFromTemplate(&js.Spec, policy.MPI), policy.NumNodes)
+			if nodes := mpiNodesFromTemplate(&js.Spec, policy.MPI); nodes != nil {
+				policy.NumNodes = nodes
+			}
 		}
-		trainerJob, node = launcher, cmp.Or(framework.FindNodeContainer(&js.Spec, launcher.Name), &corev1.Container{})
+
+		trainerJob = launcher
+		node = framework.FindNodeContainer(&js.Spec, launcher.Name)
+		if node == nil {
+			node = &corev1.Container{}
+		}
 	}
+
 	if trainerJob == nil {
 		// There is no trainer job, so neither spec.trainer nor the framework is applied.
 		annotateIndexes(&js.Spec, nil, defaultTrainerJob)
-		return &Objects{JobSet: js, Nodes: countNonInitializerPods(&js.Spec)},
-			append(forbidTrainerOverrides(&js.Spec, job.Spec.Trainer), validatePodNames(js)...)
+		errs = append(forbidTrainerOverrides(&js.Spec, job.Spec.Trainer), validatePodNames(js)...)
+		return &Objects{JobSet: js, Nodes: countNonInitializerPods(&js.Spec)}, errs
 	}
 
 	objects := &Objects{
@@ -178,6 +206,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		Elastic:    elasticPolicy(policy),
 		NodeJobs:   framework.NodeJobs(policy, trainerJob.Name),
 	}
+
 	limits := trainjob.Limits(trainjob.WithRunPolicy(job, runtime.RunPolicy))
 	in := framework.Input{
 		TrainJobName:            job.Name,
@@ -194,9 +223,12 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		ProgressDeadlineSeconds: limits.ProgressDeadlineSeconds,
 		RuntimeCommand:          slices.Concat(node.Command, node.Args),
 	}
+
 	setPodCount(trainerJob, objects.Nodes)
 	applyTrainer(objects, job.Spec.Trainer)
-	if in.ClaimedGPUs, errs = countGPUs(objects, job.Status.Resources.ClaimTemplates); len(errs) > 0 {
+
+	in.ClaimedGPUs, errs = countGPUs(objects, job.Status.Resources.ClaimTemplates)
+	if len(errs) > 0 {
 		return nil, errs
 	}
 
@@ -204,13 +236,17 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 	if len(errs) > 0 {
 		return nil, append(errs, validatePodNames(js)...)
 	}
+
 	applyFramework(objects, job, added)
 	annotateIndexes(&js.Spec, policy, objects.TrainerJob)
 	defaultElasticSuccessPolicy(objects)
+
 	errs = applyPreflight(objects, job, runtime, in.ClaimedGPUs[objects.TrainerJob])
-	if errs = append(errs, validatePodNames(scaleToMaxNodes(js, objects))...); len(errs) > 0 {
+	errs = append(errs, validatePodNames(scaleToMaxNodes(js, objects))...)
+	if len(errs) > 0 {
 		return nil, errs
 	}
+
 	objects.Gang, errs = gang.Build(gang.Input{
 		JobSet:     js,
 		Owner:      trainjob.OwnerReference(job),
@@ -219,6 +255,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		GangJob:    added.Gang,
 		ExtraPods:  nodesAboveMinimum(objects),
 	})
+
 	return objects, errs
 }
 
@@ -232,19 +269,25 @@ func newJobSet(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) *job
 	mergeMetadata(&js.ObjectMeta, &runtime.Template.ObjectMeta)
 	js.Spec.Suspend = ptr.To(trainjob.IsSuspended(job))
 	js.Spec.TTLSecondsAfterFinished = nil
+
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]
 		rjob.Template.Spec.TTLSecondsAfterFinished = nil
 		rjob.Template.Spec.ActiveDeadlineSeconds = nil
+
 		// As in Kubeflow Trainer, completions defaults to parallelism. Indexed Jobs and in-place restarts require it.
 		if job := &rjob.Template.Spec; job.Completions == nil {
 			pods := ptr.Deref(job.Parallelism, 1)
-			job.Parallelism, job.Completions = new(pods), new(pods)
+			job.Parallelism = new(pods)
+			job.Completions = new(pods)
 		}
-		if isInitializer(rjob) || getStep(rjob) == trainer.StepTrainer && rjob.Replicas < 1 {
+
+		needsDefaultReplicas := getStep(rjob) == trainer.StepTrainer && rjob.Replicas < 1
+		if isInitializer(rjob) || needsDefaultReplicas {
 			rjob.Replicas = 1
 		}
 	}
+
 	return js
 }
 
@@ -257,6 +300,7 @@ func setControllerMetadata(js *jobset.JobSet, job *trainer.TrainJob) {
 	delete(js.Annotations, trainer.AnnotationOmittedJobs)
 	delete(js.Annotations, trainer.AnnotationProgress)
 	delete(js.Annotations, trainer.AnnotationWorkerHook)
+
 	for i := range js.Spec.ReplicatedJobs {
 		pod := &js.Spec.ReplicatedJobs[i].Template.Spec.Template
 		delete(pod.Annotations, trainer.AnnotationTemplateGeneration)

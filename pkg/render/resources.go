@@ -13,15 +13,18 @@ func mergeResources(base, overrides *corev1.ResourceRequirements) {
 	if overrides == nil {
 		return
 	}
+
 	base.Limits = mergeMaps(base.Limits, overrides.Limits)
 	base.Requests = mergeMaps(base.Requests, overrides.Requests)
 	base.Claims = upsert(base.Claims, overrides.Claims, claimName)
 
 	for name, request := range base.Requests {
 		limit, hasLimit := base.Limits[name]
-		if !RequestMustEqualLimit(name) && (!hasLimit || request.Cmp(limit) <= 0) {
+		exceedsLimit := hasLimit && request.Cmp(limit) > 0
+		if !exceedsLimit && !RequestMustEqualLimit(name) {
 			continue
 		}
+
 		_, setsLimit := overrides.Limits[name]
 		_, setsRequest := overrides.Requests[name]
 		if setsLimit && !setsRequest {

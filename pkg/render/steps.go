@@ -48,9 +48,11 @@ func findStep(spec *jobset.JobSetSpec, step, containerName string) (*jobset.Repl
 		}
 		rjob = &spec.ReplicatedJobs[i]
 	}
+
 	if rjob == nil {
 		return nil, nil, nil
 	}
+
 	containers := rjob.Template.Spec.Template.Spec.Containers
 	container := framework.FindContainer(containers, containerName)
 	if container == nil {
@@ -58,6 +60,7 @@ func findStep(spec *jobset.JobSetSpec, step, containerName string) (*jobset.Repl
 			"replicatedJob %s is labeled %s and must have a container with this name (found: %s): rename its main container",
 			rjob.Name, step, framework.ContainerNames(containers)))}
 	}
+
 	return rjob, container, nil
 }
 
@@ -67,6 +70,7 @@ func forbidTrainerOverrides(spec *jobset.JobSetSpec, overrides *trainer.Trainer)
 	if overrides == nil {
 		return nil
 	}
+
 	var errs field.ErrorList
 	forbid := func(name string, isSet bool) {
 		if isSet {
@@ -75,6 +79,7 @@ func forbidTrainerOverrides(spec *jobset.JobSetSpec, overrides *trainer.Trainer)
 					"or remove the field", framework.ReplicatedJobNames(spec), trainer.LabelAncestorStep, trainer.StepTrainer)))
 		}
 	}
+
 	forbid("image", ptr.Deref(overrides.Image, "") != "")
 	forbid("command", len(overrides.Command) > 0)
 	forbid("args", len(overrides.Args) > 0)
@@ -82,6 +87,7 @@ func forbidTrainerOverrides(spec *jobset.JobSetSpec, overrides *trainer.Trainer)
 	forbid("resourcesPerNode", overrides.ResourcesPerNode != nil)
 	forbid("resourceClaimsPerNode", len(overrides.ResourceClaimsPerNode) > 0)
 	forbid("numProcPerNode", overrides.NumProcPerNode != nil)
+
 	return errs
 }
 
@@ -125,6 +131,7 @@ func annotateIndexes(spec *jobset.JobSetSpec, policy *trainer.MLPolicy, trainerJ
 		if rjob == nil {
 			continue
 		}
+
 		job := &rjob.Template.Spec
 		if name != defaultTrainerJob || framework.Name(policy) == "mpi" {
 			metav1.SetMetaDataAnnotation(&job.Template.ObjectMeta, trainer.AnnotationFirstIndex, strconv.Itoa(int(first)))
@@ -144,11 +151,17 @@ func applyTrainer(objects *Objects, overrides *trainer.Trainer) {
 		if node == nil || overrides == nil {
 			continue
 		}
+
 		overrides := overrides.DeepCopy() // Avoid sharing memory with the JobSet.
-		node.Image = cmp.Or(ptr.Deref(overrides.Image, ""), node.Image)
+		if image := ptr.Deref(overrides.Image, ""); image != "" {
+			node.Image = image
+		}
 		node.Env = upsert(node.Env, overrides.Env, envName)
 		mergeResources(&node.Resources, overrides.ResourcesPerNode)
-		addClaims(&framework.FindReplicatedJob(&objects.JobSet.Spec, name).Template.Spec.Template.Spec, node, overrides.ResourceClaimsPerNode)
+
+		rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, name)
+		addClaims(&rjob.Template.Spec.Template.Spec, node, overrides.ResourceClaimsPerNode)
+
 		if name == objects.TrainerJob && overrides.Command != nil {
 			node.Command = overrides.Command
 		}
@@ -162,11 +175,13 @@ func applyInitializers(spec *jobset.JobSetSpec, initializer *trainer.Initializer
 	if initializer == nil {
 		return nil
 	}
+
 	initializer = initializer.DeepCopy() // Avoid sharing memory with the JobSet.
 	path := field.NewPath("spec", "initializer")
-	return append(
-		applyInitializer(spec, trainer.StepDatasetInitializer, initializer.Dataset, path.Child("dataset")),
-		applyInitializer(spec, trainer.StepModelInitializer, (*trainer.DatasetInitializer)(initializer.Model), path.Child("model"))...)
+	datasetErrs := applyInitializer(spec, trainer.StepDatasetInitializer, initializer.Dataset, path.Child("dataset"))
+	modelErrs := applyInitializer(spec, trainer.StepModelInitializer, (*trainer.DatasetInitializer)(initializer.Model), path.Child("model"))
+
+	return append(datasetErrs, modelErrs...)
 }
 
 // applyInitializer configures the dataset or model initializer. Both types have the same fields.
@@ -174,23 +189,34 @@ func applyInitializer(spec *jobset.JobSetSpec, step string, config *trainer.Data
 	if config == nil {
 		return nil
 	}
+
 	_, container, errs := findStep(spec, step, step)
 	if len(errs) > 0 {
 		return errs
 	}
+
 	if container == nil {
 		return field.ErrorList{field.Invalid(path, step, fmt.Sprintf(
 			"the runtime has no replicatedJob with the label %s=%s: remove the field or use a runtime that has this step",
 			trainer.LabelAncestorStep, step))}
 	}
+
 	container.Env = upsert(container.Env, config.Env, envName)
 	if uri := ptr.Deref(config.StorageURI, ""); uri != "" {
 		container.Env = injectEnv(container.Env, []corev1.EnvVar{{Name: envStorageURI, Value: uri}})
 	}
-	if secret := config.SecretRef; secret != nil && !slices.ContainsFunc(container.EnvFrom, func(source corev1.EnvFromSource) bool {
+
+	secret := config.SecretRef
+	if secret == nil {
+		return nil
+	}
+
+	hasSecret := slices.ContainsFunc(container.EnvFrom, func(source corev1.EnvFromSource) bool {
 		return source.SecretRef != nil && source.SecretRef.Name == secret.Name && source.Prefix == ""
-	}) {
+	})
+	if !hasSecret {
 		container.EnvFrom = append(container.EnvFrom, corev1.EnvFromSource{SecretRef: &corev1.SecretEnvSource{LocalObjectReference: *secret}})
 	}
+
 	return nil
 }

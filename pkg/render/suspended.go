@@ -21,25 +21,30 @@ import (
 func UpdateSuspended(live, desired *jobset.JobSet) *jobset.JobSet {
 	updated := live.DeepCopy()
 	metav1.SetMetaDataAnnotation(&updated.ObjectMeta, trainer.AnnotationPatchesHash, desired.Annotations[trainer.AnnotationPatchesHash])
+
 	desiredJobs := indexBy(desired.Spec.ReplicatedJobs, func(r *jobset.ReplicatedJob) string { return r.Name })
 	for i := range updated.Spec.ReplicatedJobs {
 		rjob := &updated.Spec.ReplicatedJobs[i]
 		if desiredJobs[rjob.Name] == nil {
 			continue
 		}
-		pod, want := &rjob.Template.Spec.Template, desiredJobs[rjob.Name].Template.Spec.Template.DeepCopy()
+
+		pod := &rjob.Template.Spec.Template
+		want := desiredJobs[rjob.Name].Template.Spec.Template.DeepCopy()
 		if generation, found := pod.Annotations[trainer.AnnotationTemplateGeneration]; found {
 			metav1.SetMetaDataAnnotation(&want.ObjectMeta, trainer.AnnotationTemplateGeneration, generation)
 		}
 		if hasRemovedEntry(pod, want) {
 			metav1.SetMetaDataAnnotation(&want.ObjectMeta, trainer.AnnotationTemplateGeneration, strconv.FormatInt(live.Generation, 10))
 		}
+
 		pod.Labels = want.Labels
 		pod.Annotations = want.Annotations
 		pod.Spec.NodeSelector = want.Spec.NodeSelector
 		pod.Spec.Tolerations = want.Spec.Tolerations
 		pod.Spec.SchedulingGates = want.Spec.SchedulingGates
 	}
+
 	return updated
 }
 

@@ -56,6 +56,7 @@ func buildFlux(in Input) (Output, field.ErrorList) {
 	if errs := validateFlux(in); len(errs) > 0 {
 		return Output{}, errs
 	}
+
 	keys := &Keys{Name: uniqueSecretName(in, "flux-curve"), Kind: KeyKindCurve}
 	configMapName := in.TrainJobName + "-flux-entrypoint"
 	mounts := []corev1.VolumeMount{
@@ -64,32 +65,63 @@ func buildFlux(in Input) (Output, field.ErrorList) {
 		{Name: fluxConfigVolume, MountPath: fluxConfigDir, ReadOnly: true},
 		{Name: fluxCurveVolume, MountPath: "/curve", ReadOnly: true},
 	}
+
 	volumes := []corev1.Volume{
-		emptyDir(fluxInstallVolume, corev1.StorageMediumDefault), emptyDir(fluxSoftwareVolume, corev1.StorageMediumDefault),
-		{Name: fluxConfigVolume, VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
-			LocalObjectReference: corev1.LocalObjectReference{Name: configMapName}, DefaultMode: ptr.To[int32](0o755)}}},
-		{Name: fluxCurveVolume, VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
-			SecretName: keys.Name, DefaultMode: ptr.To[int32](0o400)}}},
+		emptyDir(fluxInstallVolume, corev1.StorageMediumDefault),
+		emptyDir(fluxSoftwareVolume, corev1.StorageMediumDefault),
+		{
+			Name: fluxConfigVolume,
+			VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
+				LocalObjectReference: corev1.LocalObjectReference{Name: configMapName},
+				DefaultMode:          ptr.To[int32](0o755),
+			}},
+		},
+		{
+			Name: fluxCurveVolume,
+			VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
+				SecretName:  keys.Name,
+				DefaultMode: ptr.To[int32](0o400),
+			}},
+		},
 	}
+
 	// Processes on a node communicate through /dev/shm, which is small by default. An existing mount is
 	// preserved.
 	if !slices.ContainsFunc(in.Node.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == fluxMemoryDir }) {
 		mounts = append(mounts, corev1.VolumeMount{Name: fluxMemoryVolume, MountPath: fluxMemoryDir})
 		volumes = append(volumes, emptyDir(fluxMemoryVolume, corev1.StorageMediumMemory))
 	}
+
 	return Output{
 		DNSHostnames: true,
-		Pods: []PodMutation{{ReplicatedJob: in.TrainerJob.Name, Volumes: volumes, InitContainers: []corev1.Container{{
-			Name: fluxInstaller, Image: fluxEnvOrDefault(in, fluxViewImage), Command: []string{"/bin/bash", fluxConfigDir + "/init.sh"},
-			VolumeMounts: []corev1.VolumeMount{
-				{Name: fluxInstallVolume, MountPath: fluxInstallDir}, {Name: fluxConfigVolume, MountPath: fluxConfigDir, ReadOnly: true}},
-		}}}},
-		Containers: []ContainerMutation{{
-			ReplicatedJob: in.TrainerJob.Name, Container: in.Node.Name,
-			Wrapper: []string{"/bin/bash", fluxConfigDir + "/entrypoint.sh"}, Mounts: mounts,
+		Pods: []PodMutation{{
+			ReplicatedJob: in.TrainerJob.Name,
+			Volumes:       volumes,
+			InitContainers: []corev1.Container{{
+				Name:    fluxInstaller,
+				Image:   fluxEnvOrDefault(in, fluxViewImage),
+				Command: []string{"/bin/bash", fluxConfigDir + "/init.sh"},
+				VolumeMounts: []corev1.VolumeMount{
+					{Name: fluxInstallVolume, MountPath: fluxInstallDir},
+					{Name: fluxConfigVolume, MountPath: fluxConfigDir, ReadOnly: true},
+				},
+			}},
 		}},
-		ConfigMaps: []ConfigMap{{Name: configMapName, Data: map[string]string{
-			"init.sh": fluxInitScript, "entrypoint.sh": fluxEntrypoint, "job.sh": fluxScriptVars(in), "broker.toml": fluxBrokerConfig(in)}}},
+		Containers: []ContainerMutation{{
+			ReplicatedJob: in.TrainerJob.Name,
+			Container:     in.Node.Name,
+			Wrapper:       []string{"/bin/bash", fluxConfigDir + "/entrypoint.sh"},
+			Mounts:        mounts,
+		}},
+		ConfigMaps: []ConfigMap{{
+			Name: configMapName,
+			Data: map[string]string{
+				"init.sh":       fluxInitScript,
+				"entrypoint.sh": fluxEntrypoint,
+				"job.sh":        fluxScriptVars(in),
+				"broker.toml":   fluxBrokerConfig(in),
+			},
+		}},
 		Keys: keys,
 	}, nil
 }
@@ -99,14 +131,17 @@ func validateFlux(in Input) field.ErrorList {
 	if in.Nodes < 1 {
 		errs = append(errs, field.Invalid(field.NewPath("spec", "trainer", "numNodes"), in.Nodes, "must be at least 1 for Flux"))
 	}
+
 	if (ContainerIndex{}).Find(in.TrainerJob, fluxInstaller) != nil {
 		errs = append(errs, field.Invalid(trainerJobPath(in).
 			Child("template", "spec", "template", "spec", "initContainers").Key(fluxInstaller).Child("name"),
 			fluxInstaller, "must not use the name reserved for the Flux init container"))
 	}
+
 	if tasks, path := fluxTasksPerNode(in); tasks < 1 {
 		errs = append(errs, field.Invalid(path, tasks, "must be at least 1 for Flux"))
 	}
+
 	return errs
 }
 
@@ -134,17 +169,15 @@ func fluxScriptVars(in Input) string {
 	gpus := nodeGPUs(in)
 	resources := "--cores=" + idRange(tasks)
 	flags := fmt.Sprintf("-N %d -n %d", in.Nodes, tasks*int64(in.Nodes))
+
 	if gpus > 0 {
 		resources += " --gpus=" + idRange(gpus)
 		if each := gpus / max(tasks, 1); each > 0 {
 			flags += fmt.Sprintf(" -g %d", each)
 		}
 	}
-	var b strings.Builder
-	for _, line := range [][2]string{{"hosts", fluxHosts(in)}, {"first", hostname(in, 0)}, {"resources", resources}, {"flags", flags}} {
-		fmt.Fprintf(&b, "%s='%s'\n", line[0], line[1])
-	}
-	return b.String()
+
+	return fmt.Sprintf("hosts='%s'\nfirst='%s'\nresources='%s'\nflags='%s'\n", fluxHosts(in), hostname(in, 0), resources, flags)
 }
 
 // fluxBrokerConfig returns the brokers' configuration file.

@@ -100,13 +100,15 @@ type ContainerMutation struct {
 	// Mounts replace existing mounts with the same path.
 	Mounts []corev1.VolumeMount
 	// Wrapper is prepended to the container's command, and Command is appended to it.
-	Wrapper, Command []string
+	Wrapper []string
+	Command []string
 }
 
 // Name returns the field name of the framework selected by the policy, or "" if no framework is selected.
 func Name(policy *trainer.MLPolicy) string {
 	switch {
 	case policy == nil:
+		return ""
 	case policy.Torch != nil:
 		return "torch"
 	case policy.MPI != nil:
@@ -118,6 +120,7 @@ func Name(policy *trainer.MLPolicy) string {
 	case policy.Flux != nil:
 		return "flux"
 	}
+
 	return ""
 }
 
@@ -144,6 +147,7 @@ func build(in Input) (Output, field.ErrorList) {
 	case "flux":
 		return buildFlux(in)
 	}
+
 	return Output{}, nil
 }
 

@@ -1,7 +1,6 @@
 package framework
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -84,5 +83,9 @@ func FormatNames[T any](name func(*T) string, lists ...[]T) string {
 			names = append(names, fmt.Sprintf("%.63s", name(&list[i]))) // A valid name is not longer.
 		}
 	}
-	return cmp.Or(strings.Join(names, ", "), "none")
+
+	if joined := strings.Join(names, ", "); joined != "" {
+		return joined
+	}
+	return "none"
 }

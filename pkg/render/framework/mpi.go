@@ -1,7 +1,6 @@
 package framework
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -60,21 +59,29 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	if m.launcherIsNode {
 		m.workers--
 	}
+
 	// As in Kubeflow Trainer, missing workers are an error only if the TrainJob asks for nodes besides the launcher.
 	requiresWorkers := m.launcherIsNode && in.Trainer != nil && in.Trainer.NumNodes != nil
 	if workers == nil && !requiresWorkers {
 		m.workers = 0
 	}
+
 	// Kubeflow Trainer v2.3 runtimes can have any number of worker replicas, so an uneven distribution is not an error.
-	if workers != nil && workers.Replicas > 1 && m.workers > 0 && m.workers%workers.Replicas == 0 {
+	hasReplicas := workers != nil && workers.Replicas > 1
+	if hasReplicas && m.workers > 0 && m.workers%workers.Replicas == 0 {
 		m.replicas = workers.Replicas
 	}
+
 	if errs := m.validate(); len(errs) > 0 {
 		return Output{}, errs
 	}
+
 	hostfile := ConfigMap{Name: in.TrainJobName + "-mpi-hostfile", Data: map[string]string{mpiHostfileName: m.hostfile()}}
 	keys := &Keys{Name: uniqueSecretName(in, "mpi-ssh"), Alias: in.TrainJobName + TrainerSSHSecretSuffix, Kind: KeyKindSSH}
-	sshMount := corev1.VolumeMount{Name: mpiSSHVolume, MountPath: cmp.Or(ptr.Deref(in.Policy.MPI.SSHAuthMountPath, ""), mpiDefaultSSHDir)}
+	sshMount := corev1.VolumeMount{Name: mpiSSHVolume, MountPath: mpiDefaultSSHDir}
+	if dir := ptr.Deref(in.Policy.MPI.SSHAuthMountPath, ""); dir != "" {
+		sshMount.MountPath = dir
+	}
 
 	out := Output{DNSHostnames: true, ConfigMaps: []ConfigMap{hostfile}, Keys: keys}
 	hasLauncher := in.TrainerJob.Name != MPIWorkers
@@ -85,6 +92,7 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 			Volumes:       []corev1.Volume{sshVolume(keys.Name), hostfileVolume(hostfile.Name)},
 		})
 	}
+
 	if hasLauncher && in.Node.Name != "" {
 		out.Containers = append(out.Containers, ContainerMutation{
 			ReplicatedJob: in.TrainerJob.Name,
@@ -93,6 +101,7 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 			Mounts:        []corev1.VolumeMount{sshMount, {Name: mpiHostfileVolume, MountPath: mpiHostfileDir}},
 		})
 	}
+
 	if workers == nil {
 		return out, nil
 	}
@@ -107,15 +116,19 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 		Replicas:      m.replicas,
 		Volumes:       []corev1.Volume{sshVolume(keys.Name)},
 	})
+
 	if worker := FindNodeContainer(in.Spec, MPIWorkers); worker != nil {
 		out.Containers = append(out.Containers,
 			ContainerMutation{ReplicatedJob: MPIWorkers, Container: worker.Name, Mounts: []corev1.VolumeMount{sshMount}})
 	}
+
 	// If the launcher starts after the workers, it cannot be gang-scheduled with them.
 	inOrder := in.Spec.StartupPolicy != nil && in.Spec.StartupPolicy.StartupPolicyOrder == jobset.InOrder
-	if inOrder || slices.ContainsFunc(in.TrainerJob.DependsOn, func(d jobset.DependsOn) bool { return d.Name == MPIWorkers }) {
+	dependsOnWorkers := slices.ContainsFunc(in.TrainerJob.DependsOn, func(d jobset.DependsOn) bool { return d.Name == MPIWorkers })
+	if inOrder || dependsOnWorkers {
 		out.Gang = MPIWorkers
 	}
+
 	return out, nil
 }
 
@@ -126,7 +139,8 @@ func launcherIsNode(policy *trainer.MLPolicy, trainerJob string) bool {
 
 func (m mpiJob) validate() field.ErrorList {
 	var errs field.ErrorList
-	jobsPath, numNodesPath := field.NewPath("spec", "template", "spec", "replicatedJobs"), field.NewPath("spec", "trainer", "numNodes")
+	jobsPath := field.NewPath("spec", "template", "spec", "replicatedJobs")
+	numNodesPath := field.NewPath("spec", "trainer", "numNodes")
 	requireIndexed := func(rjob *jobset.ReplicatedJob) {
 		if mode := rjob.Template.Spec.CompletionMode; mode != nil && *mode != batchv1.IndexedCompletion {
 			errs = append(errs, field.Invalid(jobsPath.Key(rjob.Name).Child("template", "spec", "completionMode"), *mode,
@@ -144,30 +158,36 @@ func (m mpiJob) validate() field.ErrorList {
 	if m.TrainerJob.Name != MPIWorkers {
 		requireIndexed(m.TrainerJob)
 	}
-	if size := int64(m.Nodes) * int64(len(m.hostfileLine(MPIWorkers, max(m.workers, 1)-1, m.slots()))); size > corev1.MaxSecretSize {
+
+	lastLine := m.hostfileLine(MPIWorkers, max(m.workers, 1)-1, m.slots())
+	if size := int64(m.Nodes) * int64(len(lastLine)); size > corev1.MaxSecretSize {
 		return append(errs, field.Invalid(numNodesPath, m.Nodes, fmt.Sprintf(
 			"hostfile size of %d bytes exceeds the limit of %d; reduce the number of training pods", size, corev1.MaxSecretSize)))
 	}
 	if m.workers < 1 {
 		return errs
 	}
+
 	workers := FindReplicatedJob(m.Spec, MPIWorkers)
 	if workers == nil {
 		return append(errs, newNotFoundError(jobsPath, MPIWorkers, fmt.Sprintf(
 			"the runtime must define this replicatedJob to run sshd on the %d MPI workers", m.workers)))
 	}
 	requireIndexed(workers)
+
 	if network := m.Spec.Network; network != nil && !ptr.Deref(network.EnableDNSHostnames, true) {
 		errs = append(errs, field.Invalid(field.NewPath("spec", "template", "spec", "network", "enableDNSHostnames"), false,
 			"must be true or unset, because the launcher resolves the workers by host name"))
 	}
+
 	return errs
 }
 
 // env returns the environment variables that are equivalent to mpirun flags, for Open MPI 4 and 5.
 func (m mpiJob) env() []corev1.EnvVar {
 	const sshArgs = "-o ConnectionAttempts=10" // A worker's DNS record may be published after its pod is ready.
-	hostfile, slots := mpiHostfileDir+"/"+mpiHostfileName, strconv.FormatInt(m.slots(), 10)
+	hostfile := mpiHostfileDir + "/" + mpiHostfileName
+	slots := strconv.FormatInt(m.slots(), 10)
 	return []corev1.EnvVar{
 		{Name: "OMPI_MCA_orte_default_hostfile", Value: hostfile},
 		{Name: "OMPI_MCA_orte_keep_fqdn_hostnames", Value: "true"},
@@ -190,7 +210,7 @@ func (m mpiJob) slots() int64 {
 		return slots
 	}
 	if worker := FindNodeContainer(m.Spec, MPIWorkers); m.workers > 0 && worker != nil {
-		return max(cmp.Or(GPUs(&worker.Resources), m.ClaimedGPUs[MPIWorkers]), 1)
+		return max(GPUsOrClaimed(&worker.Resources, m.ClaimedGPUs[MPIWorkers]), 1)
 	}
 	return max(nodeGPUs(m.Input), 1)
 }
@@ -208,9 +228,11 @@ func (m mpiJob) hostfile() string {
 	case m.launcherIsNode:
 		b.WriteString(m.hostfileLine(m.TrainerJob.Name, 0, slots))
 	}
+
 	for i := range m.workers {
 		b.WriteString(m.hostfileLine(MPIWorkers, i, slots))
 	}
+
 	return b.String()
 }
 
@@ -221,22 +243,28 @@ func (m mpiJob) hostfileLine(rjob string, n int32, slots int64) string {
 }
 
 func hostfileVolume(configMap string) corev1.Volume {
-	return corev1.Volume{Name: mpiHostfileVolume, VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
-		LocalObjectReference: corev1.LocalObjectReference{Name: configMap},
-		Items:                []corev1.KeyToPath{{Key: mpiHostfileName, Path: mpiHostfileName, Mode: ptr.To[int32](0o444)}},
-	}}}
+	return corev1.Volume{
+		Name: mpiHostfileVolume,
+		VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
+			LocalObjectReference: corev1.LocalObjectReference{Name: configMap},
+			Items:                []corev1.KeyToPath{{Key: mpiHostfileName, Path: mpiHostfileName, Mode: ptr.To[int32](0o444)}},
+		}},
+	}
 }
 
 // sshVolume projects the keys to the file names that ssh and sshd expect. ssh rejects a private key
 // that other users can read; non-root users get access through the pod's fsGroup.
 func sshVolume(secret string) corev1.Volume {
-	return corev1.Volume{Name: mpiSSHVolume, VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
-		SecretName:  secret,
-		DefaultMode: ptr.To[int32](0o600),
-		Items: []corev1.KeyToPath{
-			{Key: SSHPrivateKey, Path: "id_rsa", Mode: ptr.To[int32](0o600)},
-			{Key: SSHPublicKey, Path: "id_rsa.pub", Mode: ptr.To[int32](0o644)},
-			{Key: SSHPublicKey, Path: "authorized_keys", Mode: ptr.To[int32](0o644)},
-		},
-	}}}
+	return corev1.Volume{
+		Name: mpiSSHVolume,
+		VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
+			SecretName:  secret,
+			DefaultMode: ptr.To[int32](0o600),
+			Items: []corev1.KeyToPath{
+				{Key: SSHPrivateKey, Path: "id_rsa", Mode: ptr.To[int32](0o600)},
+				{Key: SSHPublicKey, Path: "id_rsa.pub", Mode: ptr.To[int32](0o644)},
+				{Key: SSHPublicKey, Path: "authorized_keys", Mode: ptr.To[int32](0o644)},
+			},
+		}},
+	}
 }

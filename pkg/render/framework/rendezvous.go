@@ -6,6 +6,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 )
 
 // RendezvousPort is the port on which the other training pods connect to pod 0.
@@ -55,11 +56,14 @@ func validatePodHostnames(in Input) field.ErrorList {
 			template.Child("replicatedJobs").Key(in.TrainerJob.Name).Child("template", "spec", "completionMode"), *mode,
 			"must be Indexed or unset, because the completion index identifies the pod"))
 	}
+
 	network := in.Spec.Network
-	if in.Nodes > 1 && network != nil && network.EnableDNSHostnames != nil && !*network.EnableDNSHostnames {
+	disablesHostnames := network != nil && !ptr.Deref(network.EnableDNSHostnames, true)
+	if in.Nodes > 1 && disablesHostnames {
 		errs = append(errs, field.Invalid(template.Child("network", "enableDNSHostnames"), false, fmt.Sprintf(
 			"must be true or unset, because the %d training pods resolve each other by host name", in.Nodes)))
 	}
+
 	return errs
 }
 
@@ -68,10 +72,13 @@ func buildRendezvous(in Input, env ...corev1.EnvVar) (Output, field.ErrorList) {
 	if errs := validatePodHostnames(in); len(errs) > 0 {
 		return Output{}, errs
 	}
-	return Output{DNSHostnames: true, Containers: []ContainerMutation{{
-		ReplicatedJob: in.TrainerJob.Name,
-		Container:     in.Node.Name,
-		Env:           env,
-		Ports:         []corev1.ContainerPort{rendezvousPort()},
-	}}}, nil
+	return Output{
+		DNSHostnames: true,
+		Containers: []ContainerMutation{{
+			ReplicatedJob: in.TrainerJob.Name,
+			Container:     in.Node.Name,
+			Env:           env,
+			Ports:         []corev1.ContainerPort{rendezvousPort()},
+		}},
+	}, nil
 }

@@ -23,11 +23,15 @@ const maxFluxReplicas = 1000
 // validateReplicas validates the trainer job's replicas against the node count and the framework.
 func validateReplicas(in Input) field.ErrorList {
 	replicas := in.TrainerJob.Replicas
+	if replicas <= 1 {
+		return nil
+	}
+
 	invalid := func(detail string) field.ErrorList {
 		return field.ErrorList{field.Invalid(trainerJobPath(in).Child("replicas"), replicas, detail)}
 	}
+
 	switch name := Name(in.Policy); {
-	case replicas <= 1:
 	case name == "mpi":
 		return invalid("must be 1, because MPI supports only one launcher; set replicas on the workers instead")
 	case name == "torch" && in.Policy.Torch.ElasticPolicy != nil:
@@ -39,6 +43,7 @@ func validateReplicas(in Input) field.ErrorList {
 			"must be a positive multiple of the %d replicas of replicatedJob %s; set spec.trainer.numNodes to a value such as %[1]d",
 			replicas, in.TrainerJob.Name))}
 	}
+
 	return nil
 }
 
@@ -53,19 +58,27 @@ func setIndexesAcrossReplicas(in Input, mutations []ContainerMutation) field.Err
 	if in.TrainerJob.Replicas <= 1 {
 		return nil
 	}
+
 	var errs field.ErrorList
 	containers := ContainerIndex{}
 	for i := range mutations {
 		mutation := &mutations[i]
-		at := slices.IndexFunc(mutation.Env, func(env corev1.EnvVar) bool { return reflect.DeepEqual(env.ValueFrom, completionIndex()) })
+		at := slices.IndexFunc(mutation.Env, func(env corev1.EnvVar) bool {
+			return reflect.DeepEqual(env.ValueFrom, completionIndex())
+		})
 		if at < 0 || mutation.ReplicatedJob != in.TrainerJob.Name {
 			continue
 		}
+
 		index := mutation.Env[at].Name
 		mutation.Env = slices.Replace(mutation.Env, at, at+1,
 			corev1.EnvVar{Name: envReplicaIndex, ValueFrom: annotationSource(jobset.JobIndexKey)},
 			corev1.EnvVar{Name: envPodIndex, ValueFrom: completionIndex()},
-			corev1.EnvVar{Name: index, Value: fmt.Sprintf("$(%s)*%d+$(%s)", envReplicaIndex, in.Nodes/in.TrainerJob.Replicas, envPodIndex)})
+			corev1.EnvVar{
+				Name:  index,
+				Value: fmt.Sprintf("$(%s)*%d+$(%s)", envReplicaIndex, in.Nodes/in.TrainerJob.Replicas, envPodIndex),
+			})
+
 		// The kubelet unescapes "$$" to "$".
 		mutation.Wrapper = []string{"/bin/sh", "-c", fmt.Sprintf(`export %s=$$(($%[1]s)); exec "$@"`, index), "sh"}
 
@@ -74,18 +87,22 @@ func setIndexesAcrossReplicas(in Input, mutations []ContainerMutation) field.Err
 		if container != in.Node {
 			path = trainerJobPath(in).Child("template", "spec", "template", "spec", "containers").Key(container.Name)
 		}
+
 		reason := fmt.Sprintf("replicatedJob %s has %d replicas, which requires a shell wrapper to set %s",
 			in.TrainerJob.Name, in.TrainerJob.Replicas, index)
 		reference := "$(" + index + ")"
 		refers := func(text string) bool { return strings.Contains(text, reference) }
+		inCommand := slices.ContainsFunc(slices.Concat(container.Command, container.Args), refers)
+		inEnv := slices.ContainsFunc(container.Env, func(env corev1.EnvVar) bool { return refers(env.Value) })
+
 		switch {
 		case len(container.Command) == 0:
 			errs = append(errs, field.Required(path.Child("command"), "must be specified because "+reason))
-		case slices.ContainsFunc(slices.Concat(container.Command, container.Args), refers),
-			slices.ContainsFunc(container.Env, func(env corev1.EnvVar) bool { return refers(env.Value) }):
+		case inCommand || inEnv:
 			errs = append(errs, field.Invalid(path, reference,
 				"may not be used in command, args or env because "+reason+"; read the environment variable at run time instead"))
 		}
 	}
+
 	return errs
 }

@@ -1,7 +1,6 @@
 package framework
 
 import (
-	"cmp"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -16,11 +15,13 @@ func GPUs(resources *corev1.ResourceRequirements) int64 {
 			sum += quantity.Value()
 		}
 	}
+
 	for name, quantity := range resources.Requests {
 		if _, limited := resources.Limits[name]; !limited && isGPU(name) {
 			sum += quantity.Value()
 		}
 	}
+
 	return sum
 }
 
@@ -37,9 +38,18 @@ func HasGPUs(resources *corev1.ResourceRequirements) bool {
 	return GPUs(resources) > 0 || len(resources.Claims) > 0
 }
 
-// nodeGPUs returns the GPU count of the training container. Extended resources take precedence over claims.
+// GPUsOrClaimed returns the GPU count of a container that gets the given number of GPUs from resource claims. Extended
+// resources take precedence over claims.
+func GPUsOrClaimed(resources *corev1.ResourceRequirements, claimed int64) int64 {
+	if gpus := GPUs(resources); gpus != 0 {
+		return gpus
+	}
+	return claimed
+}
+
+// nodeGPUs returns the GPU count of the training container.
 func nodeGPUs(in Input) int64 {
-	return cmp.Or(GPUs(&in.Node.Resources), in.ClaimedGPUs[in.TrainerJob.Name])
+	return GPUsOrClaimed(&in.Node.Resources, in.ClaimedGPUs[in.TrainerJob.Name])
 }
 
 // gpuResourceNames are the GPU resource names used by device plugins, without the vendor domain, other than
@@ -57,15 +67,19 @@ func isGPU(name corev1.ResourceName) bool {
 	if !found || domain == "" {
 		return false
 	}
-	isIntelGPU := domain == intelGPUDomain && (kind == "i915" || kind == "xe")
+
+	isIntelDriver := kind == "i915" || kind == "xe"
+	isIntelGPU := domain == intelGPUDomain && isIntelDriver
 	if strings.HasSuffix(kind, "gpu") || gpuResourceNames[kind] || isIntelGPU {
 		return true
 	}
+
 	for _, prefix := range gpuPrefixes {
 		if strings.HasPrefix(kind, prefix) {
 			return true
 		}
 	}
+
 	return false
 }
 

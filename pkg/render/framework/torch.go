@@ -59,17 +59,21 @@ func buildTorch(in Input) (Output, field.ErrorList) {
 		Env:           torchEnv(in),
 		Ports:         []corev1.ContainerPort{rendezvousPort()},
 	}
+
 	errs := append(validatePodHostnames(in), validateElasticPolicy(in)...)
 	if needsRecipe(in) {
 		command, invalid := torchtuneCommand(in)
-		node.Env, node.Command = torchTopologyEnv(in), command
+		node.Env = torchTopologyEnv(in)
+		node.Command = command
 		errs = append(errs, invalid...)
 	} else {
 		errs = append(errs, validateRendezvousEndpoint(in)...)
 	}
+
 	if len(errs) > 0 {
 		return Output{}, errs
 	}
+
 	node.Env = append(node.Env, shutdownEnv(in)...)
 
 	out := Output{DNSHostnames: true}
@@ -77,6 +81,7 @@ func buildTorch(in Input) (Output, field.ErrorList) {
 	if hasHook {
 		addWorkerHook(in, &node, &out)
 	}
+
 	targets, invalid := buildEnvInjectionTargets(in)
 	out.Containers = append([]ContainerMutation{node}, targets...)
 	return out, append(errs, invalid...)
@@ -107,6 +112,7 @@ func validateElasticPolicy(in Input) field.ErrorList {
 	if elastic == nil {
 		return nil
 	}
+
 	var errs field.ErrorList
 	if in.Nodes < elastic.MinNodes || in.Nodes > elastic.MaxNodes {
 		errs = append(errs, field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
@@ -116,6 +122,7 @@ func validateElasticPolicy(in Input) field.ErrorList {
 		errs = append(errs, field.Forbidden(policyPath().Child("torch", "elasticPolicy"),
 			"may not be set for torchtune, which does not support elastic training"))
 	}
+
 	return errs
 }
 
@@ -186,26 +193,35 @@ func buildEnvInjectionTargets(in Input) ([]ContainerMutation, field.ErrorList) {
 	if injection == nil {
 		return nil, nil
 	}
+
 	var mutations []ContainerMutation
 	var errs field.ErrorList
-	type containerRef struct{ rjob, container string }
-	seen, containers := map[containerRef]bool{}, ContainerIndex{}
+	type containerRef struct {
+		rjob      string
+		container string
+	}
+
+	seen := map[containerRef]bool{}
+	containers := ContainerIndex{}
 	path := policyPath().Child("torch", "envInjection", "targets")
 	for i, target := range injection.Targets {
 		if len(errs) >= MaxErrors {
 			break
 		}
+
 		rjob := FindReplicatedJob(in.Spec, target.JobName)
 		if rjob == nil {
 			errs = append(errs, newNotFoundError(path.Index(i).Child("jobName"), target.JobName, fmt.Sprintf(
 				"must be one of the template's replicatedJobs (%s)", ReplicatedJobNames(in.Spec))))
 			continue
 		}
+
 		pod := &rjob.Template.Spec.Template.Spec
 		for k, name := range target.ContainerNames {
-			ref := containerRef{rjob.Name, name}
+			ref := containerRef{rjob: rjob.Name, container: name}
 			switch {
 			case name == trainer.ContainerNode || seen[ref]:
+				continue
 			case len(errs) >= MaxErrors:
 				return nil, errs
 			case containers.Find(rjob, name) == nil:
@@ -218,6 +234,7 @@ func buildEnvInjectionTargets(in Input) ([]ContainerMutation, field.ErrorList) {
 			}
 		}
 	}
+
 	return mutations, errs
 }
 

@@ -50,7 +50,10 @@ var runtimeOnlyOverrides = []string{"output_dir", "tokenizer.path", "tokenizer.m
 
 // fineTuningConfig identifies a torchtune config by its fine-tuning method and by whether it is single-device,
 // multi-device (on one node) or multi-node.
-type fineTuningConfig struct{ method, topology string }
+type fineTuningConfig struct {
+	method   string
+	topology string
+}
 
 func (t fineTuningConfig) String() string { return t.method + t.topology }
 
@@ -82,7 +85,10 @@ func needsRecipe(in Input) bool {
 
 // isOverride reports whether an argument is a config override: key=value or ~key.
 func isOverride(arg string) bool {
-	return !strings.HasPrefix(arg, "-") && (strings.Contains(arg, "=") || strings.HasPrefix(arg, "~"))
+	if strings.HasPrefix(arg, "-") {
+		return false
+	}
+	return strings.Contains(arg, "=") || strings.HasPrefix(arg, "~")
 }
 
 // torchtuneCommand returns the arguments of `tune run`: the rendezvous endpoint, the recipe, the
@@ -96,6 +102,7 @@ func torchtuneCommand(in Input) ([]string, field.ErrorList) {
 				"unless spec.trainer.command specifies the recipe and config",
 			strings.Join(torchtuneModels(), ", "))))
 	}
+
 	selected := selectFineTuningConfig(in)
 	errs = append(errs, validateFineTuningConfig(in, model, selected)...)
 
@@ -104,12 +111,14 @@ func torchtuneCommand(in Input) ([]string, field.ErrorList) {
 		command = append(command, "--rdzv_endpoint="+rendezvousEndpoint(in))
 	}
 	command = append(command, selected.recipe(), "--config", fmt.Sprintf("%s_%s", model, selected))
+
 	given := sets.New(in.Node.Args...)
 	for _, arg := range in.RuntimeCommand {
 		if key, _, _ := strings.Cut(arg, "="); slices.Contains(runtimeOnlyOverrides, key) && !given.Has(arg) {
 			command = append(command, arg)
 		}
 	}
+
 	return command, errs
 }
 
@@ -141,12 +150,14 @@ func selectFineTuningConfig(in Input) fineTuningConfig {
 	case overrideEnabled(in, overrideLoRAModules):
 		selected.method = methodLoRA
 	}
+
 	switch {
 	case in.Nodes > 1:
 		selected.topology = topologyMultiNode
 	case torchProcsPerNode(in) == "1" || nodeGPUs(in) == 1:
 		selected.topology = topologySingleDevice
 	}
+
 	return selected
 }
 
@@ -209,6 +220,7 @@ func validateOverrides(in Input) field.ErrorList {
 	if in.Trainer == nil {
 		return nil
 	}
+
 	var errs field.ErrorList
 	for i, arg := range in.Trainer.Args {
 		if key, _, _ := strings.Cut(strings.TrimPrefix(arg, "~"), "="); slices.Contains(runtimeOnlyOverrides, key) {
@@ -216,6 +228,7 @@ func validateOverrides(in Input) field.ErrorList {
 				key+" is set by the runtime and may not be overridden: remove the argument, or use another runtime"))
 		}
 	}
+
 	return errs
 }
 
@@ -225,18 +238,22 @@ func validateRendezvousEndpoint(in Input) field.ErrorList {
 	if in.Nodes <= 1 || !isTorchtuneCommand(in) {
 		return nil
 	}
+
 	for i, arg := range in.Node.Command {
 		key, endpoint, found := strings.Cut(strings.ReplaceAll(arg, "-", "_"), "=")
 		if !found && i+1 < len(in.Node.Command) {
 			endpoint = in.Node.Command[i+1]
 		}
+
 		host, _, _ := strings.Cut(endpoint, ":")
-		if key == "__rdzv_endpoint" && (host == "localhost" || host == "127.0.0.1") {
+		isLocal := host == "localhost" || host == "127.0.0.1"
+		if key == "__rdzv_endpoint" && isLocal {
 			return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
 				"the command of container %s sets the rendezvous endpoint to %s, which other pods cannot reach: "+
 					"set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint",
 				trainer.ContainerNode, host))}
 		}
 	}
+
 	return nil
 }

@@ -21,7 +21,8 @@ var coscheduling = scheduler{
 	selected: func(runtime *trainer.TrainingRuntimeSpec) bool { return getPodGroupPolicy(runtime).Coscheduling != nil },
 	kinds:    []schema.GroupVersionKind{coschedulingKind},
 	build: func(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
-		spec := map[string]any{"scheduleTimeoutSeconds": int64(ptr.Deref(getPodGroupPolicy(in.Runtime).Coscheduling.ScheduleTimeoutSeconds, 60))}
+		timeout := ptr.Deref(getPodGroupPolicy(in.Runtime).Coscheduling.ScheduleTimeoutSeconds, 60)
+		spec := map[string]any{"scheduleTimeoutSeconds": int64(timeout)}
 		return buildPodGroup(in, coschedulingKind, spec, func(pod *metav1.ObjectMeta) {
 			metav1.SetMetaDataLabel(pod, coschedulingLabel, in.JobSet.Name)
 		}), nil

@@ -85,14 +85,17 @@ func DroppedFields(desired, stored *unstructured.Unstructured) []string {
 	if s == nil {
 		return nil
 	}
+
 	var all []string
 	for path, gate := range s.gates {
 		fields := strings.Split(path, ".")
 		_, isSet, _ := unstructured.NestedFieldNoCopy(desired.Object, fields...)
-		if _, isStored, _ := unstructured.NestedFieldNoCopy(stored.Object, fields...); isSet && !isStored {
+		_, isStored, _ := unstructured.NestedFieldNoCopy(stored.Object, fields...)
+		if isSet && !isStored {
 			all = append(all, path+" (feature gate "+gate+")")
 		}
 	}
+
 	slices.Sort(all)
 	return all
 }
@@ -148,9 +151,11 @@ func buildPodGroup(
 			total[name] = quantity
 		}
 	}
+
 	if size == 0 {
 		return nil
 	}
+
 	spec["minMember"] = size
 	needed := map[string]any{}
 	for name, quantity := range total {
@@ -158,12 +163,15 @@ func buildPodGroup(
 			needed[string(name)] = quantity.String()
 		}
 	}
+
 	if len(needed) > 0 {
 		spec["minResources"] = needed
 	}
+
 	for _, rjob := range members {
 		assignPod(&rjob.Template.Spec.Template.ObjectMeta)
 	}
+
 	return []*unstructured.Unstructured{newObject(in, kind, in.JobSet.Name, spec)}
 }
 

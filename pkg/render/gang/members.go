@@ -17,12 +17,15 @@ func gangMembers(in Input) []*jobset.ReplicatedJob {
 	if at < 0 {
 		return nil
 	}
+
 	var members []*jobset.ReplicatedJob
 	for i := range jobs {
-		if i == at || !isSequential(&in.JobSet.Spec) && sameDependencies(&jobs[i], &jobs[at]) {
+		startsTogether := !isSequential(&in.JobSet.Spec) && sameDependencies(&jobs[i], &jobs[at])
+		if i == at || startsTogether {
 			members = append(members, &jobs[i])
 		}
 	}
+
 	return members
 }
 
@@ -71,17 +74,21 @@ func gangSize(in Input, members []*jobset.ReplicatedJob) int64 {
 	var size int64
 	isMember := sets.New(members...)
 	gated := sets.New[string]() // Replicated jobs that cannot become ready before the gang is scheduled.
+
 	// Dependencies always appear earlier in the list, so a single pass is sufficient.
 	for i := range in.JobSet.Spec.ReplicatedJobs {
 		rjob := &in.JobSet.Spec.ReplicatedJobs[i]
+		followsGated := isSequential(&in.JobSet.Spec) && gated.Len() > 0
+		dependsOnGated := slices.ContainsFunc(rjob.DependsOn, func(d jobset.DependsOn) bool { return gated.Has(d.Name) })
+
 		switch {
-		case isSequential(&in.JobSet.Spec) && gated.Len() > 0,
-			slices.ContainsFunc(rjob.DependsOn, func(d jobset.DependsOn) bool { return gated.Has(d.Name) }):
+		case followsGated || dependsOnGated:
 			gated.Insert(rjob.Name)
 		case isMember.Has(rjob) && podCount(rjob) > 0:
 			gated.Insert(rjob.Name)
 			size += requiredPods(in, rjob)
 		}
 	}
+
 	return size
 }

@@ -15,6 +15,7 @@ func podRequests(spec *corev1.PodSpec) corev1.ResourceList {
 			r.Requests = withDefaults(r.Requests, r.Limits)
 		}
 	}
+
 	if podLevel := pod.Spec.Resources; podLevel != nil {
 		containers := resource.AggregateContainerRequests(pod, resource.PodResourcesOptions{})
 		limits := corev1.ResourceList{}
@@ -25,6 +26,7 @@ func podRequests(spec *corev1.PodSpec) corev1.ResourceList {
 		}
 		podLevel.Requests = withDefaults(podLevel.Requests, limits)
 	}
+
 	return resource.PodRequests(pod, resource.PodResourcesOptions{})
 }
 

@@ -29,7 +29,8 @@ var volcano = scheduler{
 	build: func(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 		spec := map[string]any{}
 		// The runtime takes precedence over patches, so that an administrator can enforce a queue.
-		if queue := cmp.Or(in.Runtime.Template.Annotations[VolcanoQueueAnnotation], in.JobSet.Annotations[VolcanoQueueAnnotation]); queue != "" {
+		queue := cmp.Or(in.Runtime.Template.Annotations[VolcanoQueueAnnotation], in.JobSet.Annotations[VolcanoQueueAnnotation])
+		if queue != "" {
 			spec["queue"] = queue
 		}
 		if class := priorityClass(in, in.TrainerJob); class != "" {
@@ -38,6 +39,7 @@ var volcano = scheduler{
 		if topology := getPodGroupPolicy(in.Runtime).Volcano.NetworkTopology; topology != nil {
 			spec["networkTopology"] = volcanoTopology(topology)
 		}
+
 		return buildPodGroup(in, volcanoKind, spec, func(pod *metav1.ObjectMeta) {
 			metav1.SetMetaDataAnnotation(pod, volcanoAnnotation, in.JobSet.Name)
 		}), nil
@@ -54,11 +56,13 @@ func volcanoTopology(topology *trainer.VolcanoNetworkTopology) map[string]any {
 	if topology.Mode != "" {
 		desired["mode"] = topology.Mode
 	}
+
 	// Volcano accepts a tier name or number, not both. Prefer the name, because the number may be the CRD default.
 	if topology.HighestTierName != "" {
 		desired["highestTierName"] = topology.HighestTierName
 	} else {
 		desired["highestTierAllowed"] = int64(ptr.Deref(topology.HighestTierAllowed, 1))
 	}
+
 	return desired
 }

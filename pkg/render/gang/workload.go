@@ -59,6 +59,7 @@ func buildWorkload(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 	if errs := validateScheduling(in); len(errs) > 0 {
 		return nil, errs
 	}
+
 	// After a TrainJob is deleted, its PodGroup remains until its pods are deleted. Including the UID prevents a new
 	// TrainJob with the same name from reusing the PodGroup.
 	name := fmt.Sprintf("%s-%.8s", in.JobSet.Name, in.Owner.UID)
@@ -72,35 +73,47 @@ func buildWorkload(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 		if errs := validatePriorityClasses(group.members); len(errs) > 0 {
 			return nil, errs
 		}
+
 		// workloadbuilder requires a CompositePodGroup for multiple items, so compile them separately and merge the results.
 		item := &workloadbuilder.WorkloadItem{Name: group.template, DefaultConfig: group.config(size)}
-		builder := workloadbuilder.NewBuilder(item, workloadbuilder.BuildOptions{Name: name, Namespace: in.JobSet.Namespace, Owner: &in.Owner})
+		builder := workloadbuilder.NewBuilder(item, workloadbuilder.BuildOptions{
+			Name:      name,
+			Namespace: in.JobSet.Namespace,
+			Owner:     &in.Owner,
+		})
 		compiled, err := builder.BuildWorkload()
 		if err != nil {
 			return nil, field.ErrorList{field.InternalError(schedulingPath, err)}
 		}
+
 		merged.ControllerRef = compiled.Spec.ControllerRef
 		merged.PodGroupTemplates = append(merged.PodGroupTemplates, compiled.Spec.PodGroupTemplates...)
+
 		instance, err := builder.NewPodGroup(name+group.suffix, group.template)
 		if err != nil {
 			return nil, field.ErrorList{field.InternalError(schedulingPath, err)}
 		}
+
 		spec, errs := toUnstructured(&instance.Spec)
 		if len(errs) > 0 {
 			return nil, errs
 		}
+
 		objects = append(objects, newObject(in, podGroupKind, instance.Name, spec))
 		for _, rjob := range group.members {
 			rjob.Template.Spec.Template.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: new(instance.Name)}
 		}
 	}
+
 	if len(objects) == 0 {
 		return nil, nil
 	}
+
 	spec, errs := toUnstructured(&merged)
 	if len(errs) > 0 {
 		return nil, errs
 	}
+
 	return slices.Insert(objects, 0, newObject(in, workloadKind, name, spec)), nil
 }
 
@@ -115,21 +128,25 @@ func podGroups(in Input) []podGroup {
 		}
 		return members
 	}
+
 	scheduling := in.Runtime.Scheduling
 	if len(scheduling.ReplicatedJobs) == 0 {
 		group := podGroup{template: "gang", settings: trainer.JobScheduling{PodGroupScheduling: scheduling.PodGroupScheduling}}
 		if group.isBasic() {
-			group.template, group.members = "basic", matching(func(string) bool { return true })
+			group.template = "basic"
+			group.members = matching(func(string) bool { return true })
 		} else {
 			group.members = gangMembers(in)
 		}
 		return []podGroup{group}
 	}
+
 	var groups []podGroup
 	for _, entry := range scheduling.ReplicatedJobs {
 		if len(entry.TargetReplicatedJobs) == 0 {
 			continue
 		}
+
 		group := podGroup{
 			template: entry.TargetReplicatedJobs[0],
 			suffix:   "-" + entry.TargetReplicatedJobs[0],
@@ -139,8 +156,10 @@ func podGroups(in Input) []podGroup {
 		if entry.Job != nil {
 			group.settings = *entry.Job
 		}
+
 		groups = append(groups, group)
 	}
+
 	return groups
 }
 
@@ -156,6 +175,7 @@ func (g *podGroup) config(size int64) *workloadbuilder.SchedulingConfig {
 		DisruptionMode:    &workloadbuilder.DisruptionMode{Single: &workloadbuilder.SingleDisruptionMode{}},
 		PriorityClassName: g.members[0].Template.Spec.Template.Spec.PriorityClassName,
 	}
+
 	if !g.isBasic() {
 		minCount := int32(min(size, math.MaxInt32))
 		config.Policy = &workloadbuilder.SchedulingPolicy{Gang: &workloadbuilder.GangSchedulingPolicy{MinCount: &minCount}}
@@ -163,14 +183,17 @@ func (g *podGroup) config(size int64) *workloadbuilder.SchedulingConfig {
 	if mode := g.settings.DisruptionMode; mode != nil && mode.All != nil {
 		config.DisruptionMode = &workloadbuilder.DisruptionMode{All: &workloadbuilder.AllDisruptionMode{}}
 	}
+
 	if constraints := g.settings.SchedulingConstraints; constraints != nil {
 		for _, topology := range constraints.Topology {
 			config.Constraints.Topology = append(config.Constraints.Topology, schedulingv1beta1.TopologyConstraint(topology))
 		}
 	}
+
 	for _, claim := range g.settings.ResourceClaims {
 		config.ResourceClaims = append(config.ResourceClaims, workloadbuilder.ResourceClaim(claim))
 	}
+
 	return config
 }
 
@@ -179,6 +202,7 @@ func validateScheduling(in Input) field.ErrorList {
 	var errs field.ErrorList
 	const forbiddenMsg = "may not be specified when spec.scheduling is set"
 	targeted := sets.New[string]()
+
 	for _, rjob := range in.Runtime.Template.Spec.ReplicatedJobs {
 		if rjob.Template.Spec.Scheduling != nil {
 			errs = append(errs, field.Forbidden(jobPath(rjob.Name).Child("scheduling"), forbiddenMsg))
@@ -187,6 +211,7 @@ func validateScheduling(in Input) field.ErrorList {
 			errs = append(errs, field.Forbidden(jobPath(rjob.Name).Child("template", "spec", "schedulingGroup"), forbiddenMsg))
 		}
 	}
+
 	for i, entry := range in.Runtime.Scheduling.ReplicatedJobs {
 		path := schedulingPath.Child("replicatedJobs").Index(i)
 		for k, name := range entry.TargetReplicatedJobs {
@@ -196,14 +221,17 @@ func validateScheduling(in Input) field.ErrorList {
 					"must be one of the template's replicatedJobs: "+framework.ReplicatedJobNames(&in.Runtime.Template.Spec)))
 			}
 			if targeted.Has(name) {
-				return append(errs, field.Invalid(target, name, "must not be targeted by more than one entry, because a pod can belong to only one PodGroup"))
+				return append(errs, field.Invalid(target, name,
+					"must not be targeted by more than one entry, because a pod can belong to only one PodGroup"))
 			}
+
 			targeted.Insert(name)
 			if rjob := framework.FindReplicatedJob(&in.JobSet.Spec, name); rjob != nil && entry.Job != nil {
 				errs = append(errs, validateJobScheduling(path.Child("job"), entry.Job, rjob)...)
 			}
 		}
 	}
+
 	return errs
 }
 
@@ -213,6 +241,7 @@ func validateJobScheduling(path *field.Path, settings *trainer.JobScheduling, rj
 		errs = append(errs, field.Forbidden(path, fmt.Sprintf("may not be set because replicatedJob %q has %d replicas: "+
 			"move the settings to the parent entry to use one PodGroup for all replicas, or set replicas to 1", rjob.Name, rjob.Replicas)))
 	}
+
 	for i, claim := range settings.ResourceClaims {
 		same := func(other corev1.PodResourceClaim) bool { return equality.Semantic.DeepEqual(claim, other) }
 		if !slices.ContainsFunc(rjob.Template.Spec.Template.Spec.ResourceClaims, same) {
@@ -220,6 +249,7 @@ func validateJobScheduling(path *field.Path, settings *trainer.JobScheduling, rj
 				fmt.Sprintf("must also be listed in resourceClaims in the pod template of replicatedJob %q", rjob.Name)))
 		}
 	}
+
 	return errs
 }
 
@@ -272,13 +302,19 @@ func removeNullFields(value any) {
 // UnschedulableReason returns the reason why kube-scheduler cannot schedule a PodGroup, or "" if there is none or the
 // object belongs to another scheduler.
 func UnschedulableReason(group *unstructured.Unstructured) string {
-	var podGroup schedulingv1beta1.PodGroup
-	if group.GroupVersionKind() != podGroupKind || runtime.DefaultUnstructuredConverter.FromUnstructured(group.Object, &podGroup) != nil {
+	if group.GroupVersionKind() != podGroupKind {
 		return ""
 	}
+
+	var podGroup schedulingv1beta1.PodGroup
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(group.Object, &podGroup); err != nil {
+		return ""
+	}
+
 	condition := meta.FindStatusCondition(podGroup.Status.Conditions, schedulingv1beta1.PodGroupInitiallyScheduled)
 	if condition == nil || condition.Status != metav1.ConditionFalse {
 		return ""
 	}
+
 	return condition.Reason + ": " + condition.Message
 }
