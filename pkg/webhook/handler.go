@@ -108,6 +108,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(r.Context(), reviewTimeout(r))
 	defer cancel()
+
 	result, err := h.serve(ctx, w, r)
 	if err != nil {
 		http.Error(w, err.Error(), int(err.ErrStatus.Code))
@@ -131,9 +132,11 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 			Message: fmt.Sprintf("unsupported Content-Type %q: must be application/json", r.Header.Get("Content-Type")),
 		}}
 	}
+
 	if r.ContentLength > maxBodyBytes {
 		return metrics.ReviewMalformed, errTooLarge
 	}
+
 	client := httpserver.ClientIP(r)
 	var body bytes.Buffer
 	reader := http.MaxBytesReader(w, r.Body, maxBodyBytes)
@@ -144,35 +147,43 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 			return metrics.ReviewError, errTooManyRequests
 		}
 		defer release()
+
 		// Time spent waiting for the semaphore does not count toward the read timeout.
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(readTimeout))
 		body.Grow(max(int(r.ContentLength), 0))
 		_, err = body.ReadFrom(reader)
 	}
+
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return metrics.ReviewMalformed, errTooLarge
-	} else if err != nil {
+	}
+	if err != nil {
 		return metrics.ReviewMalformed, apierrors.NewBadRequest(fmt.Sprintf("failed to read request body: %v", err))
 	}
 
 	var peek struct{ Request struct{ Namespace string } }
 	_ = json.Unmarshal(body.Bytes(), &peek) // decodeReview reports errors.
+
 	releaseNamespace, ok := acquire(ctx, h.namespaceSem, client+"/"+peek.Request.Namespace)
 	if !ok {
 		return metrics.ReviewError, errTooManyRequests
 	}
 	defer releaseNamespace()
+
 	release, ok := acquire(ctx, h.reviewSem, client)
 	if !ok {
 		return metrics.ReviewError, errTooManyRequests
 	}
 	defer release()
+
 	request, err := decodeReview(body.Bytes())
 	if err != nil {
 		return metrics.ReviewMalformed, apierrors.NewBadRequest(err.Error())
 	}
+
 	response, result := h.review(ctx, request)
 	w.Header().Set("Content-Type", "application/json")
+
 	// Encoding fails only if the client has disconnected.
 	_ = json.NewEncoder(w).Encode(&admissionv1.AdmissionReview{TypeMeta: reviewTypeMeta, Response: &response})
 	return result, nil
@@ -184,6 +195,7 @@ func decodeReview(body []byte) (*admissionv1.AdmissionRequest, error) {
 	if err := untrusted.Unmarshal(body, &review); err != nil {
 		return nil, fmt.Errorf("failed to decode AdmissionReview: %w", err)
 	}
+
 	if review.TypeMeta != reviewTypeMeta {
 		return nil, fmt.Errorf("unexpected apiVersion %q and kind %q, expected %s and %s",
 			review.APIVersion, review.Kind, reviewTypeMeta.APIVersion, reviewTypeMeta.Kind)
@@ -200,6 +212,7 @@ func (h *handler) review(ctx context.Context, request *admissionv1.AdmissionRequ
 	response.UID = request.UID
 	response.Allowed = err == nil
 	response.Warnings = truncateWarnings(response.Warnings)
+
 	if err == nil {
 		return response, metrics.ReviewAllowed
 	}
@@ -207,10 +220,12 @@ func (h *handler) review(ctx context.Context, request *admissionv1.AdmissionRequ
 		response.Result = &denial.ErrStatus
 		return response, metrics.ReviewDenied
 	}
+
 	response.Result = &apierrors.NewInternalError(err).ErrStatus
 	if errors.Is(err, errPanic) {
 		return response, metrics.ReviewPanic
 	}
+
 	return response, metrics.ReviewError
 }
 
@@ -225,13 +240,16 @@ func (h *handler) admitRequest(
 			err = errPanic
 		}
 	}()
+
 	isWrite := request.Operation == admissionv1.Create || request.Operation == admissionv1.Update
-	if !isWrite || (request.SubResource != "" && request.SubResource != "scale") {
+	changesSpec := request.SubResource == "" || request.SubResource == "scale"
+	if !isWrite || !changesSpec {
 		return response, nil
 	}
 	if err := ctx.Err(); err != nil { // The caller timed out while the request was queued.
 		return response, err
 	}
+
 	return h.admit(ctx, request)
 }
 
@@ -241,7 +259,8 @@ func truncateWarnings(warnings []string) []string {
 	total := 0
 	for i, warning := range warnings {
 		warning = textutil.TruncateRunes(strings.Join(strings.Fields(warning), " "), maxWarningLength)
-		if total += utf8.RuneCountInString(warning); total > maxWarningsLength-maxWarningLength {
+		total += utf8.RuneCountInString(warning)
+		if total > maxWarningsLength-maxWarningLength {
 			return append(kept, fmt.Sprintf("and %d more warnings", len(warnings)-i))
 		}
 		kept = append(kept, warning)

@@ -35,14 +35,18 @@ func runtimePatchOperations(sent, defaulted []trainer.RuntimePatch) (operations 
 	if len(sent) != len(defaulted) { // Kueue's entry was restored.
 		return fieldOperations("/spec/runtimePatches", sent, defaulted)
 	}
+
 	for i := range defaulted {
 		if sent[i].Manager == "" {
 			continue // The entry may be null and cannot be patched. Schema validation rejects null entries.
 		}
+
 		path := fmt.Sprintf("/spec/runtimePatches/%d/", i)
 		operations = append(operations, fieldOperations(path+"time", sent[i].Time, defaulted[i].Time)...)
-		operations = append(operations, fieldOperations(path+"trainingRuntimeSpec", sent[i].TrainingRuntimeSpec, defaulted[i].TrainingRuntimeSpec)...)
+		operations = append(operations,
+			fieldOperations(path+"trainingRuntimeSpec", sent[i].TrainingRuntimeSpec, defaulted[i].TrainingRuntimeSpec)...)
 	}
+
 	return operations
 }
 
@@ -51,11 +55,14 @@ func structOperations[T any](path string, sent, defaulted *T) (operations []oper
 	if sent == nil || defaulted == nil {
 		return fieldOperations(path, sent, defaulted)
 	}
-	before, after := reflect.ValueOf(*sent), reflect.ValueOf(*defaulted)
+
+	before := reflect.ValueOf(*sent)
+	after := reflect.ValueOf(*defaulted)
 	for i := range before.NumField() {
 		name, _, _ := strings.Cut(before.Type().Field(i).Tag.Get("json"), ",")
 		operations = append(operations, fieldOperations(path+"/"+name, before.Field(i).Interface(), after.Field(i).Interface())...)
 	}
+
 	return operations
 }
 

@@ -23,6 +23,7 @@ func (w *trainJobWebhook) defaultNumNodes(ctx context.Context, job *trainer.Trai
 	if overrides.NumNodes != nil || trainjob.UsesExternalRuntime(job) {
 		return
 	}
+
 	runtime := w.getCachedRuntime(job)
 	if runtime == nil {
 		runtime, _ = w.getLiveRuntime(ctx, job) // Read errors are reported during validation.
@@ -30,6 +31,7 @@ func (w *trainJobWebhook) defaultNumNodes(ctx context.Context, job *trainer.Trai
 	if runtime == nil {
 		return
 	}
+
 	if policy := runtime.Spec.MLPolicy; policy != nil && policy.Torch != nil && policy.Torch.ElasticPolicy != nil {
 		overrides.NumNodes = ptr.To(ptr.Deref(policy.NumNodes, 1))
 		job.Spec.Trainer = &overrides
@@ -43,18 +45,23 @@ func (w *trainJobWebhook) validateScale(ctx context.Context, request *admissionv
 	if err := untrusted.Unmarshal(request.Object.Raw, &scale); err != nil {
 		return admissionv1.AdmissionResponse{}, apierrors.NewBadRequest(fmt.Sprintf("failed to decode object: %v", err))
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()
+
 	old, err := w.Trainer.TrainJobs(request.Namespace).Get(ctx, request.Name, metav1.GetOptions{})
 	// A client that does not know the UID must not learn whether the TrainJob exists.
-	if apierrors.IsNotFound(err) || (err == nil && old.UID != scale.UID) {
+	hasOtherUID := err == nil && old.UID != scale.UID
+	if apierrors.IsNotFound(err) || hasOtherUID {
 		return admissionv1.AdmissionResponse{}, apierrors.NewNotFound(trainer.Resource("trainjobs"), request.Name)
 	}
 	if err != nil {
 		return admissionv1.AdmissionResponse{}, fmt.Errorf("failed to get the TrainJob for scale validation: %w", err)
 	}
+
 	job := old.DeepCopy()
 	job.Spec.Trainer = ptr.To(ptr.Deref(job.Spec.Trainer, trainer.Trainer{}))
 	job.Spec.Trainer.NumNodes = &scale.Spec.Replicas
+
 	return toResponse(trainer.TrainJobKind, job, validation.ValidateUpdate(old, job, nil))
 }

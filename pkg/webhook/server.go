@@ -47,16 +47,20 @@ type Server struct {
 // to drain: it fails its readiness check, and closes each connection after its next response so
 // that clients reconnect to another replica. If clientCAs is not nil, each client must present a certificate
 // that one of them has signed.
-func Serve(ctx context.Context, address string, certificates Certificates, clientCAs *x509.CertPool, handler http.Handler) (*Server, error) {
+func Serve(
+	ctx context.Context, address string, certificates Certificates, clientCAs *x509.CertPool, handler http.Handler,
+) (*Server, error) {
 	s := &Server{certificates: certificates}
 	s.drain = sync.OnceValue(func() time.Time {
 		s.draining.Store(true)
 		return time.Now()
 	})
+
 	tlsConfig := &tls.Config{GetCertificate: certificates.GetCertificate, MinVersion: tls.VersionTLS13, ClientCAs: clientCAs}
 	if clientCAs != nil {
 		tlsConfig.ClientAuth = tls.RequireAndVerifyClientCert
 	}
+
 	var err error
 	s.Server, err = httpserver.Start(ctx, &http.Server{
 		Addr:           address,
@@ -76,6 +80,7 @@ func Serve(ctx context.Context, address string, certificates Certificates, clien
 	if err != nil {
 		return nil, err
 	}
+
 	context.AfterFunc(ctx, func() { s.drain() })
 	klog.FromContext(ctx).Info("Serving webhooks", "address", s.Address())
 	return s, nil

@@ -46,24 +46,31 @@ func (m *Manager) syncSecret(ctx context.Context, now time.Time) (*tls.Certifica
 		return nil, nil, fmt.Errorf("failed to get Secret %s: %w", m.Secret, err)
 	}
 
-	certPEM, keyPEM, bundle := secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey], secret.Data[bundleKey]
+	certPEM := secret.Data[corev1.TLSCertKey]
+	keyPEM := secret.Data[corev1.TLSPrivateKeyKey]
+	bundle := secret.Data[bundleKey]
+
 	ca, err := tls.X509KeyPair(certPEM, keyPEM)
+	isCA := err == nil && ca.Leaf.IsCA
+	inOverlap := isCA && bytes.HasPrefix(bundle, certPEM) && now.Before(ca.Leaf.NotBefore.Add(clockSkew+caOverlap))
+
 	switch {
-	case err != nil || !ca.Leaf.IsCA || now.Add(MaxLifetime).After(ca.Leaf.NotAfter):
+	case !isCA || now.Add(MaxLifetime).After(ca.Leaf.NotAfter):
 		// Other replicas still serve certificates signed by the previous CA.
 		var previous []*x509.Certificate
 		if m.signer != nil {
 			previous = append(previous, m.signer.Leaf)
-		} else if err == nil && ca.Leaf.IsCA {
+		} else if isCA {
 			previous = append(previous, ca.Leaf)
 		}
+
 		if secret.Data, err = newCA(now, previous); err != nil {
 			return nil, nil, fmt.Errorf("failed to generate CA: %w", err)
 		}
 		if ca, err = tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey]); err != nil {
 			return nil, nil, err
 		}
-	case bytes.Equal(bundle, certPEM), bytes.HasPrefix(bundle, certPEM) && now.Before(ca.Leaf.NotBefore.Add(clockSkew+caOverlap)):
+	case bytes.Equal(bundle, certPEM) || inOverlap:
 		return &ca, bundle, nil
 	default: // The overlap period has ended, or the bundle was edited.
 		secret.Data[bundleKey] = certPEM
@@ -77,6 +84,7 @@ func (m *Manager) syncSecret(ctx context.Context, now time.Time) (*tls.Certifica
 	if err != nil {
 		return nil, nil, fmt.Errorf("failed to write Secret %s: %w", m.Secret, err)
 	}
+
 	klog.FromContext(ctx).Info("Stored the webhook CA", "secret", m.Secret, "expires", ca.Leaf.NotAfter)
 	return &ca, secret.Data[bundleKey], nil
 }
@@ -87,10 +95,15 @@ func newCA(now time.Time, previous []*x509.Certificate) (map[string][]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	ca, err := certutil.NewSelfSignedCACert(certutil.Config{CommonName: "trainjob-controller-ca", NotBefore: now.Add(-clockSkew)}, key)
+
+	ca, err := certutil.NewSelfSignedCACert(certutil.Config{
+		CommonName: "trainjob-controller-ca",
+		NotBefore:  now.Add(-clockSkew),
+	}, key)
 	if err != nil {
 		return nil, err
 	}
+
 	data := map[string][]byte{}
 	if data[corev1.TLSPrivateKeyKey], err = keyutil.MarshalPrivateKeyToPEM(key); err != nil {
 		return nil, err
@@ -98,6 +111,7 @@ func newCA(now time.Time, previous []*x509.Certificate) (map[string][]byte, erro
 	if data[corev1.TLSCertKey], err = certutil.EncodeCertificates(ca); err != nil {
 		return nil, err
 	}
+
 	data[bundleKey], err = certutil.EncodeCertificates(append([]*x509.Certificate{ca}, previous...)...)
 	return data, err
 }
@@ -108,6 +122,7 @@ func newServingCertificate(ca *tls.Certificate, hosts []string, now time.Time, l
 	if err != nil {
 		return nil, err
 	}
+
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "trainjob-controller"},
 		NotBefore:             now.Add(-clockSkew),
@@ -116,6 +131,7 @@ func newServingCertificate(ca *tls.Certificate, hosts []string, now time.Time, l
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true,
 	}
+
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
@@ -123,10 +139,12 @@ func newServingCertificate(ca *tls.Certificate, hosts []string, now time.Time, l
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.Leaf, key.Public(), ca.PrivateKey.(crypto.Signer))
 	if err != nil {
 		return nil, err
 	}
+
 	leaf, err := x509.ParseCertificate(der)
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err
 }

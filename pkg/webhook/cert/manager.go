@@ -99,33 +99,42 @@ func NewManager(ctx context.Context, config Config) (*Manager, error) {
 func (m *Manager) Run(ctx context.Context) {
 	var informers sync.WaitGroup
 	defer informers.Wait()
+
 	changed := m.watch(ctx, &informers)
 
 	period := min(checkPeriod, m.Lifetime/20)
 	var backoff time.Duration
 	var nextSync time.Time
 	for {
-		var err error
 		// Keep syncing while a signer change is pending, because no watch event occurs when propagationDelay elapses.
-		if !time.Now().Before(nextSync) || (m.signer != nil && !m.signer.Leaf.Equal(m.injectedCA.Leaf)) {
+		signerPending := m.signer != nil && !m.signer.Leaf.Equal(m.injectedCA.Leaf)
+		syncDue := !time.Now().Before(nextSync)
+
+		var err error
+		if syncDue || signerPending {
 			if err = m.sync(ctx); err == nil {
 				nextSync = time.Now().Add(resyncPeriod)
 			}
 		}
+
 		if m.Dir != "" {
 			err = errors.Join(err, m.loadFiles(ctx))
 		} else {
 			// Renewal continues with the cached CA while the API server is unavailable.
 			err = errors.Join(err, m.renew(ctx))
 		}
-		if err != nil && ctx.Err() == nil && !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) {
+
+		lostRace := apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
+		if err != nil && ctx.Err() == nil && !lostRace {
 			klog.FromContext(ctx).Error(err, "Failed to sync the webhook certificate, retrying")
 		}
+
 		if err == nil && m.Check(nil) == nil {
 			backoff = 0
 		} else {
 			backoff = min(max(2*backoff, 100*time.Millisecond), period)
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -151,6 +160,7 @@ func (m *Manager) watch(ctx context.Context, wg *sync.WaitGroup) <-chan struct{}
 	if m.Dir == "" {
 		informers = append(informers, coreinformers.NewFilteredSecretInformer(m.Client, m.Secret.Namespace, 0, nil, named(m.Secret.Name)))
 	}
+
 	changed := make(chan struct{}, 1)
 	notify := func(any) { signal(changed) }
 	for _, informer := range informers {
@@ -162,6 +172,7 @@ func (m *Manager) watch(ctx context.Context, wg *sync.WaitGroup) <-chan struct{}
 		})
 		wg.Go(func() { informer.RunWithContext(ctx) })
 	}
+
 	return changed
 }
 
@@ -177,19 +188,24 @@ func signal(ch chan<- struct{}) {
 func (m *Manager) sync(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
+
 	// Read the configurations before the Secret. Together with the resourceVersion in the
 	// patch, this prevents a replica from overwriting a newer bundle with an older one.
 	configs, err := m.getConfigurations(ctx)
 	if err == nil && m.Dir == "" {
 		err = m.syncCA(ctx, configs)
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if err == nil {
-		m.configs, m.readinessErr = configs, nil
+		m.configs = configs
+		m.readinessErr = nil
 	} else if m.readinessErr != nil { // An API server outage must not make a working webhook unready.
 		m.readinessErr = err
 	}
+
 	return err
 }
 
@@ -200,18 +216,25 @@ func (m *Manager) syncCA(ctx context.Context, configs []configuration) error {
 		return err
 	}
 	m.setBundle(bundle)
+
 	for _, config := range configs {
 		if err := m.injectBundle(ctx, config, bundle); err != nil {
 			return err
 		}
 	}
+
 	if m.injectedCA == nil || !m.injectedCA.Leaf.Equal(ca.Leaf) {
-		m.injectedCA, m.injectedAt = ca, time.Now()
+		m.injectedCA = ca
+		m.injectedAt = time.Now()
 	}
+
 	trusted, err := certutil.ParseCertsPEM(bundle)
-	if m.signer == nil || !slices.ContainsFunc(trusted, m.signer.Leaf.Equal) || time.Since(m.injectedAt) >= propagationDelay {
+	signerIsTrusted := m.signer != nil && slices.ContainsFunc(trusted, m.signer.Leaf.Equal)
+	hasPropagated := time.Since(m.injectedAt) >= propagationDelay
+	if !signerIsTrusted || hasPropagated {
 		m.signer = ca
 	}
+
 	return err
 }
 
@@ -220,15 +243,19 @@ func (m *Manager) renew(ctx context.Context) error {
 	if m.signer == nil {
 		return nil
 	}
+
 	current, err := m.GetCertificate(nil)
-	if err == nil && time.Until(current.Leaf.NotAfter) > m.Lifetime/3 && current.Leaf.CheckSignatureFrom(m.signer.Leaf) == nil {
+	isFresh := err == nil && time.Until(current.Leaf.NotAfter) > m.Lifetime/3
+	if isFresh && current.Leaf.CheckSignatureFrom(m.signer.Leaf) == nil {
 		return nil
 	}
+
 	cert, err := newServingCertificate(m.signer, m.Hosts, time.Now(), m.Lifetime)
 	if err != nil {
 		return fmt.Errorf("failed to issue serving certificate: %w", err)
 	}
 	m.setCertificate(ctx, cert)
+
 	return nil
 }
 
@@ -238,16 +265,19 @@ func (m *Manager) loadFiles(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("failed to load tls.crt and tls.key from %s: %w", m.Dir, err)
 	}
+
 	if m.ProgressHost != "" {
 		if err := cert.Leaf.VerifyHostname(m.ProgressHost); err != nil {
 			return fmt.Errorf("tls.crt in %s must also be valid for the progress server: %w", m.Dir, err)
 		}
+
 		bundle, err := os.ReadFile(filepath.Join(m.Dir, bundleKey))
 		if err != nil {
 			return fmt.Errorf("failed to load the CA bundle for the progress server: %w", err)
 		}
 		m.setBundle(bundle)
 	}
+
 	m.setCertificate(ctx, &cert)
 	return nil
 }
@@ -255,6 +285,7 @@ func (m *Manager) loadFiles(ctx context.Context) error {
 func (m *Manager) setCertificate(ctx context.Context, cert *tls.Certificate) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.serving == nil || !m.serving.Leaf.Equal(cert.Leaf) {
 		klog.FromContext(ctx).Info("Using a new serving certificate", "names", cert.Leaf.DNSNames, "expires", cert.Leaf.NotAfter)
 		m.Metrics.SetCertificateExpiration(cert.Leaf.NotAfter)
@@ -265,10 +296,14 @@ func (m *Manager) setCertificate(ctx context.Context, cert *tls.Certificate) {
 func (m *Manager) setBundle(bundle []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if bytes.Equal(m.bundle, bundle) {
 		return
 	}
-	m.bundle, m.caCreated = bundle, time.Time{}
+
+	m.bundle = bundle
+	m.caCreated = time.Time{}
+
 	cas, _ := certutil.ParseCertsPEM(bundle) // An invalid bundle has no CAs.
 	for _, ca := range cas {
 		created := ca.NotBefore
@@ -279,6 +314,7 @@ func (m *Manager) setBundle(bundle []byte) {
 			m.caCreated = created
 		}
 	}
+
 	signal(m.bundleChanged)
 }
 
@@ -312,8 +348,11 @@ func (m *Manager) CABundleChanged() <-chan struct{} { return m.bundleChanged }
 // Check is a readiness check. It succeeds if the API server would accept the serving certificate for every webhook.
 func (m *Manager) Check(*http.Request) error {
 	m.mu.Lock()
-	serving, configs, readinessErr := m.serving, m.configs, m.readinessErr
+	serving := m.serving
+	configs := m.configs
+	readinessErr := m.readinessErr
 	m.mu.Unlock()
+
 	switch {
 	case readinessErr != nil:
 		return readinessErr
@@ -322,6 +361,7 @@ func (m *Manager) Check(*http.Request) error {
 	case len(configs) == 0:
 		return fmt.Errorf("webhook configurations %q not found: apply artifacts/webhook, or run with --webhook=false", m.ConfigurationName)
 	}
+
 	for _, config := range configs {
 		for _, w := range config.webhooks {
 			if err := w.verify(serving); err != nil {
@@ -329,5 +369,6 @@ func (m *Manager) Check(*http.Request) error {
 			}
 		}
 	}
+
 	return nil
 }

@@ -33,24 +33,31 @@ type webhook struct {
 func (m *Manager) getConfigurations(ctx context.Context) ([]configuration, error) {
 	api := m.Client.AdmissionregistrationV1()
 	var configs []configuration
-	if mutating, err := api.MutatingWebhookConfigurations().Get(ctx, m.ConfigurationName, metav1.GetOptions{}); err == nil {
+
+	mutating, err := api.MutatingWebhookConfigurations().Get(ctx, m.ConfigurationName, metav1.GetOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return nil, fmt.Errorf("failed to get MutatingWebhookConfiguration: %w", err)
+	}
+	if err == nil {
 		config := configuration{mutating: true, resourceVersion: mutating.ResourceVersion}
 		for _, w := range mutating.Webhooks {
 			config.webhooks = append(config.webhooks, webhook{name: w.Name, client: w.ClientConfig})
 		}
 		configs = append(configs, config)
-	} else if !apierrors.IsNotFound(err) {
-		return nil, fmt.Errorf("failed to get MutatingWebhookConfiguration: %w", err)
 	}
-	if validating, err := api.ValidatingWebhookConfigurations().Get(ctx, m.ConfigurationName, metav1.GetOptions{}); err == nil {
+
+	validating, err := api.ValidatingWebhookConfigurations().Get(ctx, m.ConfigurationName, metav1.GetOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return nil, fmt.Errorf("failed to get ValidatingWebhookConfiguration: %w", err)
+	}
+	if err == nil {
 		config := configuration{resourceVersion: validating.ResourceVersion}
 		for _, w := range validating.Webhooks {
 			config.webhooks = append(config.webhooks, webhook{name: w.Name, client: w.ClientConfig})
 		}
 		configs = append(configs, config)
-	} else if !apierrors.IsNotFound(err) {
-		return nil, fmt.Errorf("failed to get ValidatingWebhookConfiguration: %w", err)
 	}
+
 	return configs, nil
 }
 
@@ -63,25 +70,34 @@ func (m *Manager) injectBundle(ctx context.Context, config configuration, bundle
 			stale = append(stale, map[string]any{"name": w.name, "clientConfig": map[string]any{"caBundle": bundle}})
 		}
 	}
+
 	if len(stale) == 0 {
 		return nil
 	}
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": config.resourceVersion}, "webhooks": stale})
+
+	patch, err := json.Marshal(map[string]any{
+		"metadata": map[string]any{"resourceVersion": config.resourceVersion},
+		"webhooks": stale,
+	})
 	if err != nil {
 		return err
 	}
+
 	api := m.Client.AdmissionregistrationV1()
+	name := m.ConfigurationName
 	if config.mutating {
-		_, err = api.MutatingWebhookConfigurations().Patch(ctx, m.ConfigurationName, types.StrategicMergePatchType, patch, metav1.PatchOptions{})
+		_, err = api.MutatingWebhookConfigurations().Patch(ctx, name, types.StrategicMergePatchType, patch, metav1.PatchOptions{})
 	} else {
-		_, err = api.ValidatingWebhookConfigurations().Patch(ctx, m.ConfigurationName, types.StrategicMergePatchType, patch, metav1.PatchOptions{})
+		_, err = api.ValidatingWebhookConfigurations().Patch(ctx, name, types.StrategicMergePatchType, patch, metav1.PatchOptions{})
 	}
 	if err != nil {
 		return fmt.Errorf("failed to inject CA bundle: %w", err)
 	}
+
 	for i := range config.webhooks {
 		config.webhooks[i].client.CABundle = bundle
 	}
+
 	return nil
 }
 
@@ -93,17 +109,20 @@ func (w webhook) verify(cert *tls.Certificate) error {
 	} else if address, err := url.Parse(ptr.Deref(w.client.URL, "")); err == nil {
 		options.DNSName = address.Hostname()
 	}
+
 	for _, der := range cert.Certificate[1:] {
 		if intermediate, err := x509.ParseCertificate(der); err == nil {
 			options.Intermediates.AddCert(intermediate)
 		}
 	}
+
 	if len(w.client.CABundle) > 0 { // Otherwise, the system roots are used.
 		var err error
 		if options.Roots, err = certutil.NewPoolFromBytes(w.client.CABundle); err != nil {
 			return fmt.Errorf("invalid caBundle: %w", err)
 		}
 	}
+
 	_, err := cert.Leaf.Verify(options)
 	return err
 }
