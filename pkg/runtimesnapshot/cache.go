@@ -46,6 +46,7 @@ func (c *Cache) Encode(job *trainer.TrainJob, runtime *Runtime) (*corev1.ConfigM
 		if entry, found := c.cache.Get(key); found {
 			return entry.(cacheEntry).value.([]byte), nil
 		}
+
 		text, err := toYAML(data)
 		if err == nil {
 			c.add(key, text, len(key)+cap(text))
@@ -60,19 +61,24 @@ func (c *Cache) Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 	if entry, found := c.cache.Get(text); found {
 		return entry.(cacheEntry).value.(*Runtime), nil
 	}
+
 	runtime, err := Decode(cm)
 	if err == nil {
 		c.add(text, runtime, len(text)+untrusted.Size(runtime))
 	}
+
 	return runtime, err
 }
 
 func (c *Cache) add(key, value any, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.cache.Remove(key) // Another worker may have added it concurrently.
 	c.cache.Add(key, cacheEntry{value: value, bytes: size})
-	for c.bytes += size; c.bytes > maxCacheBytes; {
+	c.bytes += size
+
+	for c.bytes > maxCacheBytes {
 		c.cache.RemoveOldest()
 	}
 }

@@ -26,8 +26,9 @@ import (
 
 // TooLargeError reports that a runtime does not fit in a ConfigMap.
 type TooLargeError struct {
-	Kind, Name string
-	Bytes      int
+	Kind  string
+	Name  string
+	Bytes int
 }
 
 func (e *TooLargeError) Error() string {
@@ -64,6 +65,7 @@ func EncodeExternal(job *trainer.TrainJob, runtime *unstructured.Unstructured) (
 	if err := untrusted.CheckSize(runtime.Object); err != nil {
 		return nil, fmt.Errorf("%s %q is too large: %w", runtime.GetKind(), runtime.GetName(), err)
 	}
+
 	document := maps.Clone(runtime.Object)
 	delete(document, "status")
 	return newSnapshot(job, runtime.GetKind(), metadataFromObject(runtime), func(metadata Metadata) ([]byte, error) {
@@ -88,6 +90,7 @@ func newSnapshot(job *trainer.TrainJob, kind string, metadata Metadata, encode f
 	if len(data) > MaxBytes {
 		return nil, &TooLargeError{Kind: kind, Name: metadata.Name, Bytes: len(data)}
 	}
+
 	return &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{
 			Name:            Name(job.Name),
@@ -122,14 +125,19 @@ func toLosslessYAML(data []byte) ([]byte, error) {
 	if err := utiljson.Unmarshal(data, &want); err != nil {
 		return nil, err
 	}
+
 	if !untrusted.IsTooDeep(want) {
-		if block, err := yaml.JSONToYAML(data); err == nil && (len(block) > MaxBytes || verify(block, want) == nil) {
-			return block, nil
+		if block, err := yaml.JSONToYAML(data); err == nil {
+			if len(block) > MaxBytes || verify(block, want) == nil {
+				return block, nil
+			}
 		}
 	}
+
 	if len(data) > MaxBytes {
 		return data, nil // The caller rejects the oversized result.
 	}
+
 	return append(data, '\n'), verify(data, want)
 }
 
@@ -139,10 +147,12 @@ func verify(document []byte, want any) error {
 	if err != nil {
 		return err
 	}
+
 	var got any
 	if utiljson.Unmarshal(data, &got) != nil || !reflect.DeepEqual(want, got) {
 		return errors.New("runtime does not round-trip through YAML")
 	}
+
 	return nil
 }
 
@@ -163,5 +173,6 @@ func escapeUnprintable(data []byte) []byte {
 // isUnprintable matches the characters that YAML requires to be escaped and encoding/json does not
 // escape: DEL, the C1 controls, the byte order mark and two noncharacters.
 func isUnprintable(r rune) bool {
-	return r >= 0x7f && r <= 0x9f || r == 0xfeff || r == 0xfffe || r == 0xffff
+	isControl := r >= 0x7f && r <= 0x9f
+	return isControl || r == 0xfeff || r == 0xfffe || r == 0xffff
 }

@@ -55,7 +55,12 @@ func typeMeta(kind string) metav1.TypeMeta {
 func metadataFromObject(object metav1.Object) Metadata {
 	annotations := maps.Clone(object.GetAnnotations())
 	delete(annotations, corev1.LastAppliedConfigAnnotation) // This annotation duplicates the entire object.
-	return Metadata{Name: object.GetName(), Namespace: object.GetNamespace(), Labels: object.GetLabels(), Annotations: annotations}
+	return Metadata{
+		Name:        object.GetName(),
+		Namespace:   object.GetNamespace(),
+		Labels:      object.GetLabels(),
+		Annotations: annotations,
+	}
 }
 
 // Name returns the name of a TrainJob's snapshot ConfigMap.
@@ -100,14 +105,17 @@ func Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 	if !found {
 		return nil, fmt.Errorf("ConfigMap %q is missing data.%s", cm.Name, DataKey)
 	}
+
 	runtime := &Runtime{}
 	if err := untrusted.UnmarshalYAML(data, runtime); err != nil {
 		return nil, fmt.Errorf("failed to decode data.%s of ConfigMap %q: %w", DataKey, cm.Name, err)
 	}
+
 	if runtime.TypeMeta != typeMeta(trainer.ClusterTrainingRuntimeKind) && runtime.TypeMeta != typeMeta(trainer.TrainingRuntimeKind) {
 		return nil, fmt.Errorf("data.%s of ConfigMap %q has unexpected apiVersion %q and kind %q, expected apiVersion %s and kind %s or %s",
 			DataKey, cm.Name, runtime.APIVersion, runtime.Kind,
 			trainer.SchemeGroupVersion, trainer.ClusterTrainingRuntimeKind, trainer.TrainingRuntimeKind)
 	}
+
 	return runtime, nil
 }
