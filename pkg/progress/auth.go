@@ -1,7 +1,6 @@
 package progress
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -95,6 +94,7 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 	if len(token) > maxTokenBytes {
 		return "", newForbiddenError(name, "token size of %d bytes exceeds the limit of %d", len(token), maxTokenBytes)
 	}
+
 	audience := trainjob.ProgressAudience(namespace, name)
 	key := sha256.Sum256([]byte(audience + "\x00" + token))
 	if cached, found := a.cache.Get(key); found && a.podExists(namespace, cached.(identity)) {
@@ -105,6 +105,7 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 	if err != nil {
 		return "", newForbiddenError(name, "%v", err)
 	}
+
 	var id identity
 	limitErr := a.reviews.Do(r, func(ctx context.Context) (failed bool) {
 		if id, err = a.review(ctx, token, namespace, name); err != nil {
@@ -113,6 +114,7 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 		if _, found := a.cache.Get(key); found {
 			return false // Another rank in the pod sent the same token concurrently, or the pod cache is stale.
 		}
+
 		a.cache.Add(key, id, ttl)
 		// A tenant can request any number of valid tokens for a pod, so additional tokens count against the rate limit.
 		return a.perPodLimiter.Reserve(string(id.podUID), a.Clock.Now(), 1) > 0
@@ -120,7 +122,11 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 	if errors.Is(limitErr, httpserver.ErrOverloaded) {
 		return "", errUnavailable // Any client can cause an overload, so it must not pause the progress deadlines.
 	}
-	return id.trainJobUID, cmp.Or(limitErr, err)
+	if limitErr != nil {
+		return "", limitErr
+	}
+
+	return id.trainJobUID, err
 }
 
 // podExists reports whether the pod that a token is bound to is in the informer cache.
@@ -137,22 +143,28 @@ func validateUnverifiedClaims(token, audience string, now time.Time) (time.Durat
 		Audience any     `json:"aud"` // a string or a list of strings (RFC 7519)
 		Expiry   float64 `json:"exp"`
 	}
+
 	errMalformed := errors.New("the token is not a service account token")
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
 		return 0, errMalformed
 	}
+
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err != nil || json.Unmarshal(payload, &claims) != nil {
 		return 0, errMalformed
 	}
-	if list, _ := claims.Audience.([]any); claims.Audience != any(audience) && !slices.Contains(list, any(audience)) {
+
+	list, _ := claims.Audience.([]any)
+	if claims.Audience != any(audience) && !slices.Contains(list, any(audience)) {
 		return 0, fmt.Errorf("the token was not issued for the audience %s", audience)
 	}
+
 	remaining := claims.Expiry - float64(now.Unix())
 	if remaining <= 0 {
 		return 0, errors.New("the token has expired; reload the token file before each report")
 	}
+
 	return time.Duration(min(remaining, maxCacheTTL.Seconds())) * time.Second, nil
 }
 
@@ -166,37 +178,46 @@ func (a *authenticator) review(ctx context.Context, token, namespace, name strin
 	if err != nil {
 		return identity{}, fmt.Errorf("failed to create TokenReview: %v", err)
 	}
+
 	user := review.Status.User
-	podName, podUID := user.Extra[extraPodName], user.Extra[extraPodUID]
+	podName := user.Extra[extraPodName]
+	podUID := user.Extra[extraPodUID]
+	isBoundToPod := len(podName) == 1 && len(podUID) == 1 && podName[0] != "" && podUID[0] != ""
+
 	switch {
 	// An authenticator that does not support audiences accepts a token without returning any audiences.
 	case !review.Status.Authenticated || !slices.Contains(review.Status.Audiences, audience):
 		return identity{}, newForbiddenError(name, "the token is not valid for the audience %s", audience)
 	case !strings.HasPrefix(user.Username, "system:serviceaccount:"+namespace+":"):
 		return identity{}, newForbiddenError(name, "the token does not belong to a service account in namespace %s", namespace)
-	case len(podName) != 1 || len(podUID) != 1 || podName[0] == "" || podUID[0] == "":
+	case !isBoundToPod:
 		return identity{}, newForbiddenError(name, "the token is not bound to a pod")
 	}
 
 	pod, err := a.Pods.Resource(podsResource).Namespace(namespace).Get(ctx, podName[0], metav1.GetOptions{})
-	if apierrors.IsNotFound(err) || (err == nil && string(pod.UID) != podUID[0]) {
+	isReplaced := err == nil && string(pod.UID) != podUID[0]
+	if apierrors.IsNotFound(err) || isReplaced {
 		return identity{}, newForbiddenError(name, "the token is bound to pod %q, which no longer exists", podName[0])
 	}
 	if err != nil {
 		return identity{}, fmt.Errorf("failed to get pod %q: %v", podName[0], err)
 	}
+
 	errNotOwned := newForbiddenError(name, "pod %q does not belong to TrainJob %q", pod.Name, name)
 	if getControllerOfKind(pod, schema.GroupKind{Group: batchv1.GroupName, Kind: "Job"}) == nil {
 		return identity{}, errNotOwned
 	}
+
 	jobSet, err := a.JobSets.JobSets(namespace).Get(pod.Labels[jobset.JobSetNameKey])
 	if err != nil || string(jobSet.UID) != pod.Labels[jobset.JobSetUIDKey] {
 		return identity{}, errNotOwned
 	}
+
 	owner := getControllerOfKind(jobSet, trainjob.Kind)
 	if owner == nil || owner.Name != name {
 		return identity{}, errNotOwned
 	}
+
 	return identity{trainJobUID: owner.UID, podName: pod.Name, podUID: pod.UID}, nil
 }
 

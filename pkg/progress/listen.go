@@ -46,6 +46,7 @@ func (s *Server) Listen(ctx context.Context, address string, getCertificate http
 	if err != nil {
 		return nil, err
 	}
+
 	klog.FromContext(ctx).Info("Serving progress reports", "address", server.Address())
 	return server, nil
 }

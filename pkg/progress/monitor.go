@@ -83,6 +83,7 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) Outages() (since time.Time, outages []recovery.Outage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	now := m.Clock.Now().Round(0)
 	switch {
 	case m.lastSuccess.IsZero():
@@ -90,6 +91,7 @@ func (m *Monitor) Outages() (since time.Time, outages []recovery.Outage) {
 	case m.inOutage(now):
 		return m.since, append(slices.Clip(m.outages), recovery.Outage{Start: m.lastSuccess, End: now.Add(probeInterval)})
 	}
+
 	return m.since, m.outages
 }
 
@@ -104,12 +106,16 @@ func (m *Monitor) update(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
+
 	if m.OnProbe != nil {
 		m.OnProbe(err == nil)
 	}
-	logger, now := klog.FromContext(ctx), m.Clock.Now().Round(0)
+
+	logger := klog.FromContext(ctx)
+	now := m.Clock.Now().Round(0)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if err != nil {
 		m.failures++
 		threshold := 1
@@ -121,18 +127,24 @@ func (m *Monitor) update(ctx context.Context) {
 		}
 		return
 	}
+
 	if m.lastSuccess.IsZero() || m.failures > 0 {
 		logger.Info("Progress server is available", "url", m.URL)
 	}
+
 	if m.lastSuccess.IsZero() {
 		m.since = now
 	} else if m.inOutage(now) {
 		m.outages = append(m.outages, recovery.Outage{Start: m.lastSuccess, End: now})
 	}
+
 	if len(m.outages) > maxOutages {
-		m.since, m.outages = m.outages[0].End, m.outages[1:]
+		m.since = m.outages[0].End
+		m.outages = m.outages[1:]
 	}
-	m.lastSuccess, m.failures = now, 0
+
+	m.lastSuccess = now
+	m.failures = 0
 }
 
 func (m *Monitor) probe(ctx context.Context) error {
@@ -142,17 +154,21 @@ func (m *Monitor) probe(ctx context.Context) error {
 		roots.AppendCertsFromPEM([]byte(m.CABundle()))
 		client.Transport = &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}}
 	}
+
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, m.URL+healthPath, nil)
 	if err != nil {
 		return err
 	}
+
 	response, err := client.Do(request)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = response.Body.Close() }()
+
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("unexpected status %s", response.Status)
 	}
+
 	return nil
 }

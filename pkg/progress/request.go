@@ -1,7 +1,6 @@
 package progress
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -47,6 +46,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*update
 	if err != nil {
 		return nil, apierrors.NewBadRequest(fmt.Sprintf("failed to read request body: %v", err))
 	}
+
 	var report struct {
 		TrainerStatus *struct {
 			trainer.TrainerStatus
@@ -54,21 +54,25 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*update
 			Metrics json.RawMessage `json:"metrics"`
 		} `json:"trainerStatus"`
 	}
+
 	if err := utiljson.Unmarshal(body, &report); err != nil {
 		return nil, newStatusError(http.StatusUnprocessableEntity, metav1.StatusReasonInvalid, fmt.Sprintf("Invalid payload: %v", err))
 	}
 	if report.TrainerStatus == nil {
 		return &updateRequest{}, nil
 	}
+
 	status := report.TrainerStatus.TrainerStatus
 	if errs := validateStatus(&status); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(trainjob.Kind, name, errs)
 	}
+
 	if status.Metrics, err = decodeMetrics(report.TrainerStatus.Metrics); err != nil {
 		if warning, err := utilnet.NewWarningHeader(299, "", err.Error()); err == nil {
 			w.Header().Set("Warning", warning)
 		}
 	}
+
 	return &updateRequest{TrainerStatus: &status}, nil
 }
 
@@ -78,11 +82,16 @@ func decodeMetrics(raw json.RawMessage) (kept []trainer.Metric, firstErr error) 
 	if len(raw) > 0 && json.Unmarshal(raw, &items) != nil {
 		return nil, errors.New("dropped trainerStatus.metrics: must be a list of objects with a name and a value")
 	}
+
 	valid := func(text string) bool { return text != "" && utf8.RuneCountInString(text) <= maxMetricLength }
 	for i, item := range items {
 		if i == maxMetrics || len(kept) == maxStoredMetrics {
-			return kept, cmp.Or(firstErr, fmt.Errorf("dropped trainerStatus.metrics[%d:]: must have at most %d items", i, maxStoredMetrics))
+			if firstErr == nil {
+				firstErr = fmt.Errorf("dropped trainerStatus.metrics[%d:]: must have at most %d items", i, maxStoredMetrics)
+			}
+			break
 		}
+
 		var metric trainer.Metric
 		if utiljson.Unmarshal(item, &metric) == nil && valid(metric.Name) && valid(metric.Value) {
 			kept = append(kept, metric)
@@ -91,20 +100,24 @@ func decodeMetrics(raw json.RawMessage) (kept []trainer.Metric, firstErr error) 
 				i, metric.Name, maxMetricLength)
 		}
 	}
+
 	return kept, firstErr
 }
 
 // validateStatus mirrors the CRD validation rules, because the response is sent before the status is written.
 func validateStatus(status *trainer.TrainerStatus) field.ErrorList {
 	path := field.NewPath("status", "trainerStatus")
-	errs := apivalidation.ValidateNonnegativeField(int64(ptr.Deref(status.EstimatedRemainingSeconds, 0)), path.Child("estimatedRemainingSeconds"))
+	remaining := ptr.Deref(status.EstimatedRemainingSeconds, 0)
+	errs := apivalidation.ValidateNonnegativeField(int64(remaining), path.Child("estimatedRemainingSeconds"))
 	if percent := ptr.Deref(status.ProgressPercentage, 0); percent < 0 || percent > 100 {
 		errs = append(errs, field.Invalid(path.Child("progressPercentage"), percent, validation.InclusiveRangeError(0, 100)))
 	}
+
 	if updated := status.LastUpdatedTime; updated.IsZero() {
 		errs = append(errs, field.Required(path.Child("lastUpdatedTime"), "must specify when the values were observed"))
 	} else if updated.UTC().Year() < 1 { // Such a timestamp cannot be serialized as RFC 3339 in UTC.
 		errs = append(errs, field.Invalid(path.Child("lastUpdatedTime"), updated, "must not be before the year 1"))
 	}
+
 	return errs
 }

@@ -1,7 +1,6 @@
 package progress
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -78,6 +77,11 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	if cfg.Metrics == nil {
+		cfg.Metrics = metrics.NewProgressServer()
+	}
+
 	s := &Server{
 		jobs:             cfg.Jobs.Lister(),
 		authenticator:    newAuthenticator(cfg),
@@ -85,12 +89,14 @@ func New(cfg Config) (*Server, error) {
 		clock:            cfg.Clock,
 		jobLimiter:       httpserver.NewRateLimiter(jobRate, jobBurst),
 		namespaceLimiter: httpserver.NewRateLimiter(namespaceRate, namespaceBurst),
-		metrics:          cmp.Or(cfg.Metrics, metrics.NewProgressServer()),
+		metrics:          cfg.Metrics,
 		mux:              http.NewServeMux(),
 	}
+
 	s.mux.HandleFunc(trainjob.ProgressPath("{namespace}", "{name}"), s.serve)
 	s.mux.Handle("GET "+healthPath, writer.health)
 	s.mux.HandleFunc("/", s.serve)
+
 	return s, nil
 }
 
@@ -104,12 +110,17 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.Serve
 // serve responds with the accepted report, or with a metav1.Status on error, like the API server.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	start := s.clock.Now()
-	namespace, name := r.PathValue("namespace"), r.PathValue("name")
+	namespace := r.PathValue("namespace")
+	name := r.PathValue("name")
+
 	request, err := s.accept(w, r, namespace, name)
-	code, body := http.StatusOK, any(request)
+	code := http.StatusOK
+	body := any(request)
+
 	if err != nil {
 		logger := klog.FromContext(r.Context())
 		logger.V(2).Info("Rejected a progress report", "trainJob", klog.KRef(namespace, name), "err", err)
+
 		statusErr, ok := errors.AsType[*apierrors.StatusError](err)
 		if !ok {
 			s.writer.health.recordFailure()
@@ -118,13 +129,18 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		if seconds, ok := apierrors.SuggestsClientDelay(statusErr); ok {
 			w.Header().Set("Retry-After", strconv.Itoa(seconds))
 		}
+
 		status := statusErr.Status()
 		status.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}
-		code, body = int(status.Code), status
+
+		code = int(status.Code)
+		body = status
 	}
+
 	if !s.writer.health.isHealthy() {
 		w.Header().Set("Connection", "close") // The next report may reach a healthy replica.
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(body) // Encoding fails only if the client has disconnected.
@@ -141,10 +157,12 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request, namespace, name 
 		w.Header().Set("Allow", http.MethodPost)
 		return nil, apierrors.NewMethodNotSupported(trainJobsResource, r.Method)
 	}
+
 	uid, err := s.authenticator.authenticate(r, namespace, name)
 	if err != nil {
 		return nil, err
 	}
+
 	now := s.clock.Now()
 	if wait := s.jobLimiter.Reserve(string(uid), now, 1); wait > 0 {
 		return nil, newTooManyRequestsError("TrainJob rate limit exceeded; report from a single rank or reduce the frequency", wait)
@@ -152,6 +170,7 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request, namespace, name 
 	if wait := s.namespaceLimiter.Reserve(namespace, now, 1); wait > 0 {
 		return nil, newTooManyRequestsError("namespace rate limit exceeded, please try again later", wait)
 	}
+
 	job, err := s.jobs.TrainJobs(namespace).Get(name)
 	if err != nil {
 		return nil, apierrors.NewNotFound(trainJobsResource, name)
@@ -159,12 +178,14 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request, namespace, name 
 	if job.UID != uid {
 		return nil, newForbiddenError(name, "the token belongs to a pod of a previous TrainJob with the same name")
 	}
+
 	request, err := decodeRequest(w, r, name)
 	if err == nil && request.TrainerStatus != nil {
 		s.writer.add(job, request.TrainerStatus)
 	} else if job.Status.LastProgressTime != nil {
 		s.writer.add(job, nil) // An empty or invalid report still indicates that training has not stalled.
 	}
+
 	return request, err
 }
 
@@ -177,5 +198,10 @@ func newTooManyRequestsError(message string, wait time.Duration) error {
 }
 
 func newStatusError(code int32, reason metav1.StatusReason, message string) error {
-	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: code, Reason: reason, Message: message}}
+	return &apierrors.StatusError{ErrStatus: metav1.Status{
+		Status:  metav1.StatusFailure,
+		Code:    code,
+		Reason:  reason,
+		Message: message,
+	}}
 }

@@ -78,6 +78,7 @@ func newWriter(cfg Config) (*writer, error) {
 		states:   map[cache.ObjectName]*jobState{},
 		queue:    controller.NewFairQueue("progress", cfg.Clock, writeTimeout),
 	}
+
 	_, err := cfg.Jobs.Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{
 		UpdateFunc: func(_, obj any) {
 			if trainjob.IsFinished(obj.(*trainer.TrainJob)) {
@@ -86,6 +87,7 @@ func newWriter(cfg Config) (*writer, error) {
 		},
 		DeleteFunc: w.enqueueIfTracked,
 	})
+
 	return w, err
 }
 
@@ -104,8 +106,10 @@ func (w *writer) add(job *trainer.TrainJob, status *trainer.TrainerStatus) {
 	if trainjob.IsFinished(job) || !trainjob.IsManaged(job) {
 		return
 	}
+
 	now := w.clock.Now()
-	if status = status.DeepCopy(); status != nil {
+	status = status.DeepCopy()
+	if status != nil {
 		if status.LastUpdatedTime.After(now) {
 			status.LastUpdatedTime.Time = now
 		}
@@ -117,27 +121,34 @@ func (w *writer) add(job *trainer.TrainJob, status *trainer.TrainerStatus) {
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	key := cache.MetaObjectToName(job)
 	state := w.states[key]
 	if state == nil || state.uid != job.UID {
 		state = &jobState{uid: job.UID}
 		w.states[key] = state
 	}
+
 	next := &report{received: now.Truncate(time.Second)}
 	if state.pending != nil {
 		next.status = state.pending.status
 	}
-	if status != nil && !status.LastUpdatedTime.Time.Before(state.lastReport) && !isOutdated(status, job, now) {
-		next.status, state.lastReport = status, status.LastUpdatedTime.Time
+
+	isLatest := status != nil && !status.LastUpdatedTime.Time.Before(state.lastReport)
+	if isLatest && !isOutdated(status, job, now) {
+		next.status = status
+		state.lastReport = status.LastUpdatedTime.Time
 		if isComplete(status) && !state.completionReported {
 			state.completionReported = true
 			state.urgent = !isComplete(job.Status.TrainerStatus)
 		}
 	}
+
 	// If a report is pending, the key is already queued, and adding it again would bypass the backoff.
 	if state.pending == nil || state.urgent {
 		w.queue.Add(key)
 	}
+
 	state.pending = next
 }
 
@@ -145,6 +156,7 @@ func (w *writer) add(job *trainer.TrainJob, status *trainer.TrainerStatus) {
 func (w *writer) run(ctx context.Context, workers int) {
 	writeCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+
 	w.queue.SetWorkers(workers)
 	var wg sync.WaitGroup
 	for range workers {
@@ -153,6 +165,7 @@ func (w *writer) run(ctx context.Context, workers int) {
 			}
 		})
 	}
+
 	<-ctx.Done()
 
 	w.mu.Lock()
@@ -161,6 +174,7 @@ func (w *writer) run(ctx context.Context, workers int) {
 		w.queue.Add(key)
 	}
 	w.mu.Unlock()
+
 	w.queue.ShutDown() // workers still receive the keys that are queued
 	defer time.AfterFunc(flushTimeout, cancel).Stop()
 	wg.Wait()
@@ -172,12 +186,14 @@ func (w *writer) processNextWorkItem(ctx context.Context) bool {
 		return false
 	}
 	defer w.queue.Done(key)
+
 	if err := w.sync(ctx, key); err != nil {
 		logger := klog.FromContext(ctx)
 		logger.V(2).Info("Failed to write progress, retrying", "trainJob", klog.KRef(key.Parts()), "err", err)
 		w.queue.AddRateLimited(key)
 		return true
 	}
+
 	w.queue.Forget(key)
 	return true
 }
@@ -188,19 +204,24 @@ func (w *writer) sync(ctx context.Context, key cache.ObjectName) error {
 	if pending == nil {
 		return nil
 	}
+
 	// Include the UID as a precondition, in case the TrainJob was recreated.
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": state.uid}, "status": changes})
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
+
 	_, err = w.client.TrainJobs(key.Namespace).Patch(ctx, key.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
 	// Only retryable errors affect health. Other errors are specific to one TrainJob and can be triggered by a tenant.
 	if err != nil && controller.Classify(err) == controller.Retryable {
 		w.health.recordFailure()
 	}
-	if apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err) {
+
+	isRejected := apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err)
+	if isRejected {
 		klog.FromContext(ctx).Error(err, "Dropping progress report rejected by the API server", "trainJob", klog.KRef(key.Parts()))
 	} else if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("failed to patch TrainJob status: %w", err)
@@ -208,13 +229,16 @@ func (w *writer) sync(ctx context.Context, key cache.ObjectName) error {
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	state.lastWrite = w.clock.Now()
 	if state.pending == pending {
-		state.pending, state.urgent = nil, false
+		state.pending = nil
+		state.urgent = false
 	} else { // a newer report arrived during the write
 		state.urgent = state.urgent && !isComplete(pending.status)
 		w.queue.Add(key)
 	}
+
 	return nil
 }
 
@@ -223,6 +247,7 @@ func (w *writer) sync(ctx context.Context, key cache.ObjectName) error {
 func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[string]any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	state := w.states[key]
 	job, err := w.jobs.TrainJobs(key.Namespace).Get(key.Name)
 	if state == nil || err != nil || job.UID != state.uid {
@@ -232,6 +257,7 @@ func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[strin
 	if state.pending == nil {
 		return nil, nil, nil
 	}
+
 	now := w.clock.Now()
 	changes := map[string]any{}
 	if s := state.pending.status; s != nil && !isOutdated(s, job, now) && !equality.Semantic.DeepEqual(job.Status.TrainerStatus, s) {
@@ -243,21 +269,29 @@ func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[strin
 			"lastUpdatedTime":           s.LastUpdatedTime,
 		}
 	}
+
 	// Skip writes that would only update lastProgressTime, unless a progress deadline is set.
 	last := ptr.Deref(job.Status.LastProgressTime, metav1.Time{})
-	if (len(changes) > 0 || trainjob.ProgressDeadline(job) > 0) && (last.After(now) || last.Time.Before(state.pending.received)) {
+	isWorthWriting := len(changes) > 0 || trainjob.ProgressDeadline(job) > 0
+	timeIsOutdated := last.After(now) || last.Time.Before(state.pending.received)
+	if isWorthWriting && timeIsOutdated {
 		changes["lastProgressTime"] = metav1.NewTime(state.pending.received)
 	}
+
 	if len(changes) == 0 {
-		state.pending, state.urgent = nil, false
+		state.pending = nil
+		state.urgent = false
 		return nil, nil, nil
 	}
+
 	// Use the stored timestamp to estimate when another replica last updated the status.
 	wait := max(state.lastWrite.Add(w.interval).Sub(now), getLastUpdatedTime(job, now).Add(w.interval).Sub(now))
-	if wait > 0 && !state.urgent && !w.flushing && !trainjob.IsFinished(job) {
+	writeNow := state.urgent || w.flushing || trainjob.IsFinished(job)
+	if wait > 0 && !writeNow {
 		w.queue.AddAfter(key, wait)
 		return nil, nil, nil
 	}
+
 	return state, state.pending, changes
 }
 
@@ -278,6 +312,8 @@ func isComplete(status *trainer.TrainerStatus) bool {
 // Timestamps have a resolution of one second, so if they are equal, a report with 100% progress takes precedence.
 func isOutdated(status *trainer.TrainerStatus, job *trainer.TrainJob, now time.Time) bool {
 	stored := getLastUpdatedTime(job, now)
-	return status.LastUpdatedTime.Time.Before(stored) ||
-		status.LastUpdatedTime.Time.Equal(stored) && isComplete(job.Status.TrainerStatus) && !isComplete(status)
+	if status.LastUpdatedTime.Time.Equal(stored) {
+		return isComplete(job.Status.TrainerStatus) && !isComplete(status)
+	}
+	return status.LastUpdatedTime.Time.Before(stored)
 }
