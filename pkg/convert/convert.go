@@ -42,10 +42,12 @@ func (r *Result) Objects() []any {
 	if r.Runtime != nil {
 		objects = append(objects, r.Runtime)
 	}
+
 	objects = append(objects, r.Job)
 	if r.Autoscaler != nil {
 		objects = append(objects, r.Autoscaler)
 	}
+
 	return objects
 }
 
@@ -71,32 +73,39 @@ func PyTorchJob(data []byte) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &converter{source: source}
 	c.convertMetadata()
 	c.readReplicas()
+
 	if len(c.errs) > 0 {
 		return nil, joinErrors("", c.errs)
 	}
+
 	c.convertRunPolicy()
 	c.convertRestartPolicy()
 	c.convertScheduling()
+
 	if c.isUniform() {
 		c.Runtime.Spec.MLPolicy = &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{}}}
 		c.Job.Spec.Trainer = &trainer.Trainer{NumNodes: &c.nodes}
 		c.convertElasticPolicy()
 		c.convertProcessCount()
 	}
+
 	for _, group := range c.groups {
 		c.convertReferences(group)
 		c.convertEnv(group)
 		c.addReplicatedJob(group)
 	}
+
 	if len(c.errs) > 0 {
 		return nil, joinErrors("", c.errs)
 	}
 	if errs := c.validate(); len(errs) > 0 {
 		return nil, joinErrors("in the TrainJob, ", errs)
 	}
+
 	c.useSharedRuntimeIfPossible()
 	return &c.Result, nil
 }
@@ -121,23 +130,32 @@ func (c *converter) reject(path *field.Path, value any, format string, args ...a
 
 // convertMetadata creates the TrainJob and its runtime. The labels include Kueue's queue and priority class.
 func (c *converter) convertMetadata() {
-	source, path := c.source, field.NewPath("metadata")
-	name := cmp.Or(source.Name, strings.TrimRight(source.GenerateName, "-"))
+	source := c.source
+	path := field.NewPath("metadata")
+
+	name := source.Name
+	if name == "" {
+		name = strings.TrimRight(source.GenerateName, "-")
+	}
 	if name == "" {
 		c.errs = append(c.errs, field.Required(path.Child("name"), ""))
 	}
+
 	c.Runtime = &trainer.TrainingRuntime{
 		TypeMeta:   metav1.TypeMeta{APIVersion: trainer.SchemeGroupVersion.String(), Kind: trainer.TrainingRuntimeKind},
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: source.Namespace},
 	}
+
 	c.Job = &trainer.TrainJob{
 		TypeMeta:   metav1.TypeMeta{APIVersion: trainer.SchemeGroupVersion.String(), Kind: trainer.TrainJobKind},
 		ObjectMeta: metav1.ObjectMeta{Name: source.Name, Namespace: source.Namespace, Labels: source.Labels},
 		Spec:       trainer.TrainJobSpec{RuntimeRef: trainer.RuntimeRef{Name: name, Kind: new(trainer.TrainingRuntimeKind)}},
 	}
+
 	if source.Name == "" {
 		c.Job.GenerateName = source.GenerateName
 	}
+
 	c.Job.Annotations = maps.Clone(source.Annotations)
 	delete(c.Job.Annotations, corev1.LastAppliedConfigAnnotation)
 
@@ -160,7 +178,8 @@ func (c *converter) addReplicatedJob(group *podGroup) {
 	job := batchv1.JobTemplateSpec{Spec: batchv1.JobSpec{BackoffLimit: new(int32(0)), Template: group.template}}
 	job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyNever
 	if !c.isUniform() {
-		job.Spec.Parallelism, job.Spec.Completions = new(int32(1)), new(int32(1))
+		job.Spec.Parallelism = new(int32(1))
+		job.Spec.Completions = new(int32(1))
 		c.Runtime.Spec.Template.Spec.ReplicatedJobs = append(c.Runtime.Spec.Template.Spec.ReplicatedJobs,
 			jobset.ReplicatedJob{Name: group.name, Replicas: group.replicas, Template: job})
 		return
@@ -173,14 +192,24 @@ func (c *converter) addReplicatedJob(group *podGroup) {
 		job.Spec.BackoffLimitPerIndex = c.Job.Spec.BackoffLimit
 		job.Spec.MaxFailedIndexes = new(int32(0))
 	}
-	node, settings := group.node(), c.Job.Spec.Trainer
-	settings.Image, node.Image = new(node.Image), ""
-	settings.Command, node.Command = node.Command, nil
-	settings.Args, node.Args = node.Args, nil
-	settings.Env, node.Env = node.Env, nil
+
+	node := group.node()
+	settings := c.Job.Spec.Trainer
+	settings.Image = new(node.Image)
+	settings.Command = node.Command
+	settings.Args = node.Args
+	settings.Env = node.Env
+
+	node.Image = ""
+	node.Command = nil
+	node.Args = nil
+	node.Env = nil
+
 	if len(node.Resources.Claims) == 0 && len(node.Resources.Requests)+len(node.Resources.Limits) > 0 {
-		settings.ResourcesPerNode, node.Resources = new(node.Resources), corev1.ResourceRequirements{}
+		settings.ResourcesPerNode = new(node.Resources)
+		node.Resources = corev1.ResourceRequirements{}
 	}
+
 	c.Runtime.Spec.Template.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{Name: group.name, Replicas: 1, Template: job}}
 }
 
@@ -189,6 +218,7 @@ func (c *converter) validate() field.ErrorList {
 	job := c.Job.DeepCopy()
 	job.Name = cmp.Or(job.Name, job.GenerateName+"xxxxx")
 	job.Namespace = cmp.Or(job.Namespace, metav1.NamespaceDefault)
+
 	review := validation.ValidateCreate(job, runtimesnapshot.FromTrainingRuntime(c.Runtime))
 	for _, warning := range review.Warnings {
 		c.Warnings = append(c.Warnings, "in the TrainJob, "+warning)
@@ -203,6 +233,7 @@ func (c *converter) useSharedRuntimeIfPossible() {
 	if !c.isUniform() || hasPolicy || !equality.Semantic.DeepEqual(c.groups[0].template, empty) {
 		return
 	}
+
 	c.Runtime = nil
 	c.Job.Spec.RuntimeRef = trainer.RuntimeRef{Name: sharedRuntime}
 	c.warn(c.groups[0].path, "the TrainJob uses ClusterTrainingRuntime %s, whose pod settings also apply; "+

@@ -32,6 +32,7 @@ func (c *converter) convertEnv(group *podGroup) {
 	if c.source.Spec.ElasticPolicy != nil {
 		reserved = elasticEnv
 	}
+
 	var sidecars []string
 	for i := range group.template.Spec.Containers {
 		container := &group.template.Spec.Containers[i]
@@ -41,6 +42,7 @@ func (c *converter) convertEnv(group *podGroup) {
 			sidecars = append(sidecars, container.Name)
 		}
 	}
+
 	if c.isUniform() && len(sidecars) > 0 {
 		c.Runtime.Spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{
 			Targets: []trainer.EnvInjectionTarget{{JobName: group.name, ContainerNames: sidecars}},
@@ -50,13 +52,16 @@ func (c *converter) convertEnv(group *podGroup) {
 
 // mergeEnv returns the added variables, followed by the container's own variables that are neither added nor reserved.
 func (c *converter) mergeEnv(added, own []corev1.EnvVar, reserved []string, path *field.Path) []corev1.EnvVar {
-	merged, overridden := added, sets.New(reserved...)
+	merged := added
+	overridden := sets.New(reserved...)
 	for _, env := range added {
 		overridden.Insert(env.Name)
 	}
+
 	for i, env := range own {
 		switch {
 		case slices.Contains(added, env):
+			continue
 		case overridden.Has(env.Name):
 			c.warn(path.Index(i), "%s is not copied, because it is set for you", env.Name)
 		case slices.ContainsFunc(own[i+1:], func(later corev1.EnvVar) bool { return later.Name == env.Name }):
@@ -65,6 +70,7 @@ func (c *converter) mergeEnv(added, own []corev1.EnvVar, reserved []string, path
 			merged = append(merged, env)
 		}
 	}
+
 	return merged
 }
 
@@ -79,6 +85,7 @@ func (c *converter) operatorEnv() []corev1.EnvVar {
 		}
 		env = append(env, corev1.EnvVar{Name: "PET_RDZV_CONF", Value: strings.Join(options, ",")})
 	}
+
 	if !c.hasMaster {
 		return env
 	}
@@ -97,6 +104,7 @@ func (c *converter) operatorEnv() []corev1.EnvVar {
 	case c.masterPort != defaultMasterPort && c.masterPort != framework.RendezvousPort:
 		c.warn(c.groups[0].path, "MASTER_PORT is still %s, but torchrun now uses port %d", port, framework.RendezvousPort)
 	}
+
 	// Training Operator counts one process per node, unless nprocPerNode is a number.
 	processes, _ := strconv.ParseInt(c.source.Spec.NprocPerNode, 10, 32)
 	return append(env,

@@ -31,10 +31,12 @@ var (
 )
 
 func (c *converter) convertRunPolicy() {
-	policy, spec := c.source.Spec.RunPolicy, &c.Job.Spec
+	policy := c.source.Spec.RunPolicy
+	spec := &c.Job.Spec
 	spec.Suspend = policy.Suspend
 	spec.TTLSecondsAfterFinished = policy.TTLSecondsAfterFinished
 	spec.ActiveDeadlineSeconds = policy.ActiveDeadlineSeconds
+
 	if policy.ActiveDeadlineSeconds != nil {
 		c.warn(runPolicyPath.Child("activeDeadlineSeconds"),
 			"now includes the time that the TrainJob is suspended or queued, unless the controller has --active-deadline-from=resume")
@@ -42,6 +44,7 @@ func (c *converter) convertRunPolicy() {
 	if policy.CleanPodPolicy == "All" {
 		c.warn(runPolicyPath.Child("cleanPodPolicy"), "finished pods remain until the TrainJob is deleted; set ttlSecondsAfterFinished")
 	}
+
 	switch policy.ManagedBy {
 	case "", "kubeflow.org/training-operator":
 	case "kueue.x-k8s.io/multikueue":
@@ -54,7 +57,8 @@ func (c *converter) convertRunPolicy() {
 
 // convertRestartPolicy sets the TrainJob's backoff limit.
 func (c *converter) convertRestartPolicy() {
-	retries, never := false, false
+	retries := false
+	never := false
 	for _, key := range slices.Sorted(maps.Keys(c.source.Spec.ReplicaSpecs)) {
 		path := replicasPath.Child(key, "restartPolicy")
 		switch policy := c.source.Spec.ReplicaSpecs[key].RestartPolicy; policy {
@@ -69,10 +73,13 @@ func (c *converter) convertRestartPolicy() {
 			c.reject(path, policy, "must be OnFailure, ExitCode or Never, because a TrainJob's pods run to completion")
 		}
 	}
+
 	if retries && never {
 		c.warn(replicasPath, "replicas with restartPolicy Never are now also retried, because all pods restart together")
 	}
-	limit, path := c.source.Spec.RunPolicy.BackoffLimit, runPolicyPath.Child("backoffLimit")
+
+	limit := c.source.Spec.RunPolicy.BackoffLimit
+	path := runPolicyPath.Child("backoffLimit")
 	switch {
 	case !retries:
 		limit = new(int32(0))
@@ -83,13 +90,15 @@ func (c *converter) convertRestartPolicy() {
 	default:
 		c.warn(path, "counts restarts of the whole TrainJob instead of single containers")
 	}
+
 	c.Job.Spec.BackoffLimit = limit
 }
 
 // convertScheduling configures gang scheduling. A flag of Training Operator selects the gang scheduler, so it is inferred
 // from the fields that only one scheduler reads.
 func (c *converter) convertScheduling() {
-	policy, path := c.source.Spec.RunPolicy.SchedulingPolicy, runPolicyPath.Child("schedulingPolicy")
+	policy := c.source.Spec.RunPolicy.SchedulingPolicy
+	path := runPolicyPath.Child("schedulingPolicy")
 	c.convertPriorityClass(policy.PriorityClass, path.Child("priorityClass"))
 
 	pod := &c.groups[0].template.Spec
@@ -99,7 +108,8 @@ func (c *converter) convertScheduling() {
 		c.reject(path.Child("queue"), policy.Queue, "requires Volcano, but the pods use scheduler %s; remove the field", pod.SchedulerName)
 		return
 	case policy.Queue != "" || pod.SchedulerName == volcanoScheduler:
-		source.Volcano, pod.SchedulerName = &trainer.VolcanoPodGroupPolicySource{}, volcanoScheduler
+		source.Volcano = &trainer.VolcanoPodGroupPolicySource{}
+		pod.SchedulerName = volcanoScheduler
 		if policy.Queue != "" {
 			c.Runtime.Spec.Template.Annotations = map[string]string{gang.VolcanoQueueAnnotation: policy.Queue}
 		}
@@ -118,9 +128,12 @@ func (c *converter) convertScheduling() {
 		}
 		return
 	}
+
 	if !c.isUniform() {
-		c.errs = append(c.errs, field.Forbidden(c.groups[1].path, "may not differ from the Master with gang scheduling; use one template for both"))
+		c.errs = append(c.errs, field.Forbidden(c.groups[1].path,
+			"may not differ from the Master with gang scheduling; use one template for both"))
 	}
+
 	c.Runtime.Spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: source}
 	if ptr.Deref(policy.MinAvailable, c.nodes) != c.nodes || c.source.Spec.ElasticPolicy != nil {
 		c.warn(path.Child("minAvailable"), "the gang size is the number of training pods, or minReplicas with an elastic policy")
@@ -132,10 +145,15 @@ func (c *converter) convertScheduling() {
 
 // convertPriorityClass moves the gang's priority class to the pods, because a TrainJob's gang has the priority of its pods.
 func (c *converter) convertPriorityClass(class string, path *field.Path) {
+	if class == "" {
+		return
+	}
+
 	for _, group := range c.groups {
-		switch own := group.template.Spec.PriorityClassName; {
-		case class == "" || own == class:
-		case own == "":
+		switch own := group.template.Spec.PriorityClassName; own {
+		case class:
+			continue
+		case "":
 			group.template.Spec.PriorityClassName = class
 			c.warn(path, "now also applies to the pods")
 		default:
@@ -149,14 +167,20 @@ func (c *converter) convertElasticPolicy() {
 	if policy == nil {
 		return
 	}
+
 	minNodes := *cmp.Or(policy.MinReplicas, policy.MaxReplicas, &c.nodes)
 	maxNodes := *cmp.Or(policy.MaxReplicas, policy.MinReplicas, &c.nodes)
 	if minNodes < 1 || c.nodes < minNodes || c.nodes > maxNodes {
 		c.reject(elasticPath, c.nodes, "the number of replicas must be between minReplicas (%d) and maxReplicas (%d), which must be positive",
 			minNodes, maxNodes)
 	}
+
 	c.Runtime.Spec.MLPolicy.NumNodes = &c.nodes
-	c.Runtime.Spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: minNodes, MaxNodes: maxNodes, MaxRestarts: policy.MaxRestarts}
+	c.Runtime.Spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{
+		MinNodes:    minNodes,
+		MaxNodes:    maxNodes,
+		MaxRestarts: policy.MaxRestarts,
+	}
 
 	c.warn(elasticPath, "the TrainJob completes when pod 0 succeeds, and scaling requires JobSet's ElasticJobSet feature gate")
 	if policy.Standalone {
@@ -168,7 +192,8 @@ func (c *converter) convertElasticPolicy() {
 	if policy.MaxRestarts == nil {
 		c.warn(elasticPath.Child("maxRestarts"), "defaults to 10 instead of 0")
 	}
-	for _, setting := range []struct {
+
+	ignored := []struct {
 		name  string
 		isSet bool
 	}{
@@ -176,12 +201,14 @@ func (c *converter) convertElasticPolicy() {
 		{name: "rdzvHost", isSet: policy.RDZVHost != ""},
 		{name: "rdzvPort", isSet: policy.RDZVPort != 0},
 		{name: "rdzvId", isSet: policy.RDZVID != ""},
-	} {
+	}
+	for _, setting := range ignored {
 		if setting.isSet {
 			c.warn(elasticPath.Child(setting.name), "not copied: pod 0 hosts a c10d rendezvous on port %d, "+
 				"and all pods restart if it is lost", framework.RendezvousPort)
 		}
 	}
+
 	if len(policy.Metrics) > 0 {
 		c.addAutoscaler(minNodes, maxNodes)
 	}
@@ -193,15 +220,20 @@ func (c *converter) addAutoscaler(minNodes, maxNodes int32) {
 	if c.Job.Name == "" {
 		c.errs = append(c.errs, field.Forbidden(path, "requires metadata.name, because the autoscaler refers to the TrainJob by name"))
 	}
+
 	c.warn(path, "converted to a HorizontalPodAutoscaler, which is not deleted with the TrainJob")
 	c.Autoscaler = &autoscalingv2.HorizontalPodAutoscaler{
 		TypeMeta:   metav1.TypeMeta{APIVersion: autoscalingv2.SchemeGroupVersion.String(), Kind: "HorizontalPodAutoscaler"},
 		ObjectMeta: metav1.ObjectMeta{Name: c.Job.Name, Namespace: c.Job.Namespace},
 		Spec: autoscalingv2.HorizontalPodAutoscalerSpec{
-			ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{APIVersion: c.Job.APIVersion, Kind: c.Job.Kind, Name: c.Job.Name},
-			MinReplicas:    &minNodes,
-			MaxReplicas:    maxNodes,
-			Metrics:        c.source.Spec.ElasticPolicy.Metrics,
+			ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{
+				APIVersion: c.Job.APIVersion,
+				Kind:       c.Job.Kind,
+				Name:       c.Job.Name,
+			},
+			MinReplicas: &minNodes,
+			MaxReplicas: maxNodes,
+			Metrics:     c.source.Spec.ElasticPolicy.Metrics,
 		},
 	}
 }
@@ -218,15 +250,21 @@ var processFlagRegexp = regexp.MustCompile(`--nproc[-_]per[-_]node`)
 
 // convertProcessCount sets numProcPerNode. Without it, a TrainJob runs one process per GPU, or else per requested CPU.
 func (c *converter) convertProcessCount() {
-	value, node := c.processCount(), c.groups[0].node()
+	value := c.processCount()
+	node := c.groups[0].node()
 	count, err := strconv.ParseInt(value, 10, 32)
+
 	hasGPUs := framework.HasGPUs(&node.Resources)
+	device := "cpu"
+	if hasGPUs {
+		device = "gpu"
+	}
+
 	switch {
 	case err == nil && count > 0:
 		c.Job.Spec.Trainer.NumProcPerNode = new(int32(count))
-	case hasGPUs && (value == "auto" || value == "gpu"):
-	case !hasGPUs && (value == "auto" || value == "cpu"):
-		if !hasArgument(node, processFlagRegexp) {
+	case value == "auto" || value == device:
+		if !hasGPUs && !hasArgument(node, processFlagRegexp) {
 			c.warn(nprocPath, "if the pods run torchrun, it starts one process per requested CPU instead of one per CPU of the machine")
 		}
 	default:

@@ -1,7 +1,6 @@
 package convert
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -92,14 +91,20 @@ func decode(data []byte) (*pyTorchJob, error) {
 		return nil, fmt.Errorf("cannot convert %s in %s: only %s in %s/%s is supported; write a TrainJob for its framework instead",
 			typeMeta.Kind, typeMeta.APIVersion, Kind, Group, Version)
 	}
+
 	job := &pyTorchJob{}
 	unknownFields, err := json.UnmarshalStrict(data, job)
 	if err != nil {
-		return nil, cmp.Or(findInvalidQuantities(data), err)
+		if quantityErr := findInvalidQuantities(data); quantityErr != nil {
+			return nil, quantityErr
+		}
+		return nil, err
 	}
+
 	for i, err := range unknownFields {
 		unknownFields[i] = fmt.Errorf("%w: it is not in the API of Training Operator v1.9, so move or remove it", err)
 	}
+
 	return job, errors.Join(unknownFields...)
 }
 
@@ -111,6 +116,7 @@ func findInvalidQuantities(data []byte) error {
 	if err := json.UnmarshalCaseSensitivePreserveInts(data, &object); err != nil {
 		return err
 	}
+
 	var errs field.ErrorList
 	rewriteStrings(object["spec"], "spec", field.NewPath("spec"), func(_, value string, path *field.Path) string {
 		if _, err := resource.ParseQuantity(value); err != nil && quantityPathRegexp.MatchString(path.String()) {
@@ -118,5 +124,6 @@ func findInvalidQuantities(data []byte) error {
 		}
 		return value
 	})
+
 	return joinErrors("", errs)
 }

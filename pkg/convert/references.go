@@ -56,6 +56,7 @@ func (c *converter) convertReferences(group *podGroup) {
 			c.warn(path, "overrides torchrun's rendezvous, which the TrainJob configures and which might not find its host; "+
 				"remove the --rdzv flags")
 		}
+
 		switch key {
 		case "containerName", "kubectl.kubernetes.io/default-container":
 			if value == mainContainer {
@@ -69,8 +70,10 @@ func (c *converter) convertReferences(group *podGroup) {
 				return c.convertHostname(replicaRegexp.FindStringSubmatch(match), path)
 			})
 		}
+
 		return value
 	})
+
 	group.template = corev1.PodTemplateSpec{}
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(content.(map[string]any), &group.template); err != nil {
 		c.errs = append(c.errs, field.InternalError(group.path, err))
@@ -79,15 +82,20 @@ func (c *converter) convertReferences(group *podGroup) {
 
 // convertHostname returns the replacement for a match of a replica's name.
 func (c *converter) convertHostname(match []string, path *field.Path) string {
-	text, prefix, replicaType := match[0], match[1], match[2]
+	text := match[0]
+	prefix := match[1]
+	replicaType := match[2]
+
 	index, err := strconv.Atoi(match[3])
 	if err != nil {
 		c.warn(path, "if %s is part of a host name, update it: pod 1 is now %s", strings.TrimPrefix(text, prefix), c.hostname(c.source.Name, 1))
 		return text
 	}
+
 	if replicaType == worker && c.hasMaster {
 		index++
 	}
+
 	hostname := c.hostname(c.source.Name, index)
 	c.warn(path, "replaced the host name %s with %s", strings.TrimPrefix(text, prefix), hostname)
 	return prefix + hostname
@@ -109,5 +117,6 @@ func rewriteStrings(value any, key string, path *field.Path, rewrite func(key, v
 			value[name] = rewriteStrings(value[name], name, path.Child(name), rewrite)
 		}
 	}
+
 	return value
 }

@@ -51,6 +51,7 @@ func (c *converter) isUniform() bool { return len(c.groups) == 1 }
 // readReplicas sets groups, nodes, hasMaster and masterPort.
 func (c *converter) readReplicas() {
 	specs := c.source.Spec.ReplicaSpecs
+
 	// Training Operator ignores the case of a replica type.
 	byName := func(a, b string) int { return cmp.Compare(strings.ToLower(a), strings.ToLower(b)) }
 	for _, key := range slices.SortedFunc(maps.Keys(specs), byName) {
@@ -61,9 +62,11 @@ func (c *converter) readReplicas() {
 			replicas: ptr.Deref(specs[key].Replicas, 1),
 			template: specs[key].Template,
 		}
+		isKnown := group.name == master || group.name == worker
 		isRepeated := slices.ContainsFunc(c.groups, func(other *podGroup) bool { return other.name == group.name })
+
 		switch {
-		case isRepeated, group.name != master && group.name != worker:
+		case isRepeated || !isKnown:
 			c.reject(path, key, "the replica types must be Master and Worker")
 		case group.name == master && group.replicas != 1:
 			c.reject(path.Child("replicas"), group.replicas, "must be 1")
@@ -78,6 +81,7 @@ func (c *converter) readReplicas() {
 			c.hasMaster = c.hasMaster || group.name == master
 		}
 	}
+
 	if len(c.errs) > 0 {
 		return
 	}
@@ -85,9 +89,11 @@ func (c *converter) readReplicas() {
 		c.errs = append(c.errs, field.Required(replicasPath, "must have at least one replica"))
 		return
 	}
+
 	if c.hasMaster && c.nodes > 1 {
 		c.warn(replicasPath, "the TrainJob completes when all pods have succeeded, not only the Master; make sure that the Workers exit")
 	}
+
 	c.mergeGroups()
 }
 
@@ -98,7 +104,11 @@ func (c *converter) normalizeTemplate(group *podGroup) {
 	if name := cmp.Or(pod.Hostname, pod.Subdomain); name != "" {
 		c.reject(group.path.Child("spec"), name, "hostname and subdomain may not be set, because JobSet assigns them")
 	}
-	node := cmp.Or(framework.FindContainer(pod.Containers, mainContainer), &pod.Containers[0])
+
+	node := framework.FindContainer(pod.Containers, mainContainer)
+	if node == nil {
+		node = &pod.Containers[0]
+	}
 	if other := framework.FindContainer(pod.Containers, trainer.ContainerNode); other != nil && other != node {
 		c.reject(group.path.Child("spec", "containers"), other.Name, "this name is reserved for the training container; rename the container")
 	}
@@ -111,16 +121,19 @@ func (c *converter) normalizeTemplate(group *podGroup) {
 			node.Ports = slices.Delete(node.Ports, i, i+1)
 		}
 	}
+
 	c.masterPort = cmp.Or(c.masterPort, port) // The Master comes first.
 }
 
 // mergeGroups replaces the groups with one, if they have the same pod template.
 func (c *converter) mergeGroups() {
-	first, last := c.groups[0], c.groups[len(c.groups)-1]
+	first := c.groups[0]
+	last := c.groups[len(c.groups)-1]
 	difference := firstDifference(toUnstructured(&first.template), toUnstructured(&last.template), last.path)
 	switch {
 	case difference == nil:
-		first.name, first.replicas = trainer.ContainerNode, c.nodes
+		first.name = trainer.ContainerNode
+		first.replicas = c.nodes
 		c.groups = c.groups[:1]
 	case c.source.Spec.ElasticPolicy != nil:
 		c.errs = append(c.errs, field.Forbidden(difference, "may not differ from the Master in an elastic TrainJob; use one template for both"))
@@ -135,6 +148,7 @@ func firstDifference(a, b any, path *field.Path) *field.Path {
 	if reflect.DeepEqual(a, b) {
 		return nil
 	}
+
 	switch a := a.(type) {
 	case map[string]any:
 		b, _ := b.(map[string]any)
@@ -151,6 +165,7 @@ func firstDifference(a, b any, path *field.Path) *field.Path {
 			}
 		}
 	}
+
 	return path
 }
 
