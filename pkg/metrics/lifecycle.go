@@ -22,7 +22,9 @@ func Outcomes() []Outcome { return []Outcome{OutcomeComplete, OutcomeFailed} }
 // lifecycleMetrics holds the histograms of the time from a TrainJob's creation to each stage of its lifecycle. API
 // timestamps have a resolution of one second.
 type lifecycleMetrics struct {
-	timeToStart, timeToRunning, timeToFinish *metrics.HistogramVec
+	timeToStart   *metrics.HistogramVec
+	timeToRunning *metrics.HistogramVec
+	timeToFinish  *metrics.HistogramVec
 }
 
 func newLifecycleMetrics() lifecycleMetrics {
@@ -39,7 +41,10 @@ func newLifecycleMetrics() lifecycleMetrics {
 
 func newLifecycleHistogram(name, help, label string) *metrics.HistogramVec {
 	return metrics.NewHistogramVec(&metrics.HistogramOpts{
-		Namespace: namespace, Subsystem: subsystem, Name: name, Help: help,
+		Namespace: namespace,
+		Subsystem: subsystem,
+		Name:      name,
+		Help:      help,
 		// The buckets range from 1s (the resolution of API timestamps) to 30 days.
 		Buckets:        []float64{1, 2, 5, 10, 30, 60, 300, 900, 3600, 4 * 3600, 86400, 3 * 86400, 7 * 86400, 30 * 86400},
 		StabilityLevel: metrics.ALPHA,

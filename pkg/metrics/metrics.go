@@ -46,25 +46,33 @@ type Metrics struct {
 func New() *Metrics {
 	return &Metrics{
 		syncDuration: metrics.NewHistogramVec(&metrics.HistogramOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "sync_duration_seconds",
-			Help: "Duration in seconds of a sync, by work queue and result.",
+			Namespace: namespace,
+			Subsystem: subsystem,
+			Name:      "sync_duration_seconds",
+			Help:      "Duration in seconds of a sync, by work queue and result.",
 			// The buckets range from 1ms (a no-op sync that only reads the cache) to 65s (an overloaded API server).
 			Buckets:        metrics.ExponentialBuckets(0.001, 2, 17),
 			StabilityLevel: metrics.ALPHA,
 		}, []string{labelQueue, labelResult}),
 		syncPanics: metrics.NewCounterVec(&metrics.CounterOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "sync_panics_total",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "sync_panics_total",
 			Help:           "Number of syncs that panicked, by work queue. Any increase indicates a bug.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{labelQueue}),
 		snapshotsCreated: metrics.NewCounter(&metrics.CounterOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "snapshots_created_total",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "snapshots_created_total",
 			Help:           "Number of runtime snapshots created.",
 			StabilityLevel: metrics.ALPHA,
 		}),
 		snapshotFailures: newSnapshotFailures(),
 		jobSetsCreated: metrics.NewCounter(&metrics.CounterOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "jobsets_created_total",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "jobsets_created_total",
 			Help:           "Number of JobSets created.",
 			StabilityLevel: metrics.ALPHA,
 		}),
@@ -73,37 +81,53 @@ func New() *Metrics {
 		ttlDelay: newDelayHistogram("ttl_deletion_delay_seconds",
 			"Time in seconds from the expiry of a finished TrainJob's TTL until it was deleted."),
 		progressDeadlinesExceeded: metrics.NewCounterVec(&metrics.CounterOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "progress_deadline_exceeded_total",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "progress_deadline_exceeded_total",
 			Help:           "Number of attempts that exceeded the progress deadline, by stall reason.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{labelReason}),
 		restarts: metrics.NewCounterVec(&metrics.CounterOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "restarts_total",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "restarts_total",
 			Help:           "Number of TrainJob restarts by the controller or by JobSet, by the category of the failure.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"cause"}),
 		nodeFaults: metrics.NewCounterVec(&metrics.CounterOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "node_faults_total",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "node_faults_total",
 			Help:           "Number of times that a TrainJob excluded a Kubernetes node because of a node fault, by node.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"node"}),
 		progressProbe: metrics.NewGaugeVec(&metrics.GaugeOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "progress_probe_success",
-			Help:           "Whether the last probe of the progress server succeeded. Reported only by the leader, and only if progress reporting is enabled.",
+			Namespace: namespace,
+			Subsystem: subsystem,
+			Name:      "progress_probe_success",
+			Help: "Whether the last probe of the progress server succeeded. " +
+				"Reported only by the leader, and only if progress reporting is enabled.",
 			StabilityLevel: metrics.ALPHA,
 		}, nil),
 		buildInfo: metrics.NewGaugeVec(&metrics.GaugeOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "build_info",
-			Help:           "A metric with a constant value of 1, labeled with build information. build_date is the commit date, or empty if unknown.",
+			Namespace: namespace,
+			Subsystem: subsystem,
+			Name:      "build_info",
+			Help: "A metric with a constant value of 1, labeled with build information. " +
+				"build_date is the commit date, or empty if unknown.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"version", "git_commit", "build_date", "go_version", "platform"}),
 		leader: metrics.NewGauge(&metrics.GaugeOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "leader",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "leader",
 			Help:           "Whether this replica runs the workers: 1 on the leader or without leader election, and 0 on a standby replica.",
 			StabilityLevel: metrics.ALPHA,
 		}),
 		apiWrites: metrics.NewCounterVec(&metrics.CounterOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "api_writes_total",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "api_writes_total",
 			Help:           "Number of API write requests, by verb, resource and status code (none if there was no response).",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"verb", "resource", "code"}),
@@ -119,6 +143,7 @@ func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 		m.deadlineDelay, m.ttlDelay, m.progressDeadlinesExceeded, m.progressProbe, m.buildInfo, m.leader, m.apiWrites,
 		m.restarts, m.nodeFaults,
 	)...)
+
 	// Initialize these series to zero, so that increase() detects the first occurrence.
 	for _, queue := range Queues() {
 		m.syncPanics.WithLabelValues(string(queue))
@@ -132,6 +157,7 @@ func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 	for _, cause := range failureCategories {
 		m.restarts.WithLabelValues(string(cause))
 	}
+
 	info := version.Get()
 	m.buildInfo.WithLabelValues(info.GitVersion, info.GitCommit, buildDate(info.BuildDate), info.GoVersion, info.Platform).Set(1)
 	return err

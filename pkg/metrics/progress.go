@@ -23,14 +23,18 @@ type ProgressServer struct {
 func NewProgressServer() *ProgressServer {
 	return &ProgressServer{
 		requestDuration: metrics.NewHistogramVec(&metrics.HistogramOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "progress_request_duration_seconds",
-			Help: "Duration in seconds of requests to the progress server, by status code.",
+			Namespace: namespace,
+			Subsystem: subsystem,
+			Name:      "progress_request_duration_seconds",
+			Help:      "Duration in seconds of requests to the progress server, by status code.",
 			// The buckets range from 0.1ms (a token cache hit) to 6.5s (longer than the timeout for authenticating a new token).
 			Buckets:        metrics.ExponentialBuckets(0.0001, 4, 9),
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"code"}),
 		connections: metrics.NewGauge(&metrics.GaugeOpts{
-			Namespace: namespace, Subsystem: subsystem, Name: "progress_connections",
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "progress_connections",
 			Help:           "Number of open connections to the progress server.",
 			StabilityLevel: metrics.ALPHA,
 		}),

@@ -25,7 +25,9 @@ func SnapshotFailures() []SnapshotFailure {
 
 func newSnapshotFailures() *metrics.CounterVec {
 	return metrics.NewCounterVec(&metrics.CounterOpts{
-		Namespace: namespace, Subsystem: subsystem, Name: "snapshot_failures_total",
+		Namespace:      namespace,
+		Subsystem:      subsystem,
+		Name:           "snapshot_failures_total",
 		Help:           "Number of failures to create or use a runtime snapshot, by reason. Retries of the same failure are not counted.",
 		StabilityLevel: metrics.ALPHA,
 	}, []string{labelReason})

@@ -25,7 +25,10 @@ func Timers() []Timer {
 // large buckets capture controller outages.
 func newDelayHistogram(name, help string) *metrics.Histogram {
 	return metrics.NewHistogram(&metrics.HistogramOpts{
-		Namespace: namespace, Subsystem: subsystem, Name: name, Help: help,
+		Namespace: namespace,
+		Subsystem: subsystem,
+		Name:      name,
+		Help:      help,
 		Buckets: []float64{
 			0.05, 0.1, 0.25, 0.5, 0.75, 1, 1.5, 2, 3, 5, 7.5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 21600, 86400,
 		},

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -34,7 +33,8 @@ const (
 )
 
 var states = []trainer.TrainJobState{
-	trainer.TrainJobPending, trainer.TrainJobSuspended, trainer.TrainJobRunning, trainer.TrainJobComplete, trainer.TrainJobFailed, stateUnknown,
+	trainer.TrainJobPending, trainer.TrainJobSuspended, trainer.TrainJobRunning,
+	trainer.TrainJobComplete, trainer.TrainJobFailed, stateUnknown,
 }
 
 var stallReasons = []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress}
@@ -59,13 +59,19 @@ type TrainJobSource struct {
 type trainJobCollector struct {
 	metrics.BaseStableCollector
 	TrainJobSource
-	total, byReason, oldestPending, timers, overdue *metrics.Desc
-	stalled, timeSpent                              *metrics.Desc
+	total         *metrics.Desc
+	byReason      *metrics.Desc
+	oldestPending *metrics.Desc
+	timers        *metrics.Desc
+	overdue       *metrics.Desc
+	stalled       *metrics.Desc
+	timeSpent     *metrics.Desc
 
 	mu sync.Mutex
 	// reasons and preflightReasons hold the values that the reason label has had. They are separate, because a tenant's
 	// container can report any preflight reason.
-	reasons, preflightReasons sets.Set[string]
+	reasons          sets.Set[string]
+	preflightReasons sets.Set[string]
 }
 
 // NewTrainJobCollector returns a collector that counts the cached TrainJobs at every scrape.
@@ -86,7 +92,8 @@ func NewTrainJobCollector(source TrainJobSource) metrics.StableCollector {
 		stalled: desc("trainjobs_stalled",
 			"Number of stalled TrainJobs by reason. Reported only by the leader.", labelReason),
 		timeSpent: desc("trainjobs_time_spent_seconds",
-			"Time in seconds that the existing TrainJobs have spent in each state, by namespace. Reported only by the leader.", labelNamespace, "state"),
+			"Time in seconds that the existing TrainJobs have spent in each state, by namespace. Reported only by the leader.",
+			labelNamespace, "state"),
 		timers: desc("active_timers",
 			"Number of TrainJobs with an active timer, by timer type. Always 0 on a standby replica.", labelTimer),
 		overdue: desc("timer_max_overdue_seconds",
@@ -116,33 +123,47 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 	gauge := func(desc *metrics.Desc, value float64, labels ...string) {
 		ch <- metrics.NewLazyConstMetric(desc, metrics.GaugeValue, value, labels...)
 	}
+
 	var jobs []*trainer.TrainJob
 	isLeader := c.IsLeader()
 	if isLeader {
 		jobs, _ = c.TrainJobs.List(labels.Everything()) // Listing from an in-memory store cannot fail.
 	}
-	now, allowedNames := c.Clock.Now(), c.allowedRuntimeNames()
-	totals, byReason, timers := map[runtimeLabels]map[trainer.TrainJobState]int{}, map[reasonLabels]jobStats{}, map[Timer]jobStats{}
-	stalled, namespaces := map[trainer.StallReason]int{}, map[string]trainer.TimeSpent{}
+
+	now := c.Clock.Now()
+	allowedNames := c.allowedRuntimeNames()
+	totals := map[runtimeLabels]map[trainer.TrainJobState]int{}
+	byReason := map[reasonLabels]jobStats{}
+	timers := map[Timer]jobStats{}
+	stalled := map[trainer.StallReason]int{}
+	namespaces := map[string]trainer.TimeSpent{}
+
 	for _, job := range jobs {
 		if !trainjob.IsManaged(job) {
 			continue
 		}
+
 		// TrainJobs that finished under the Kubeflow Trainer controller have a terminal condition but no status.state.
-		state := cmp.Or(job.Status.State, trainjob.TerminalState(job))
+		state := job.Status.State
+		if state == "" {
+			state = trainjob.TerminalState(job)
+		}
 		if !slices.Contains(states, state) {
 			state = stateUnknown
 		}
+
 		runtime := c.runtimeLabels(job, allowedNames)
 		if totals[runtime] == nil {
 			totals[runtime] = map[trainer.TrainJobState]int{}
 		}
 		totals[runtime][state]++
+
 		key := reasonLabels{state: state, reason: c.reasonLabel(job)}
 		byReason[key] = byReason[key].add(trainjob.TimeInState(job, now))
 		if stall := job.Status.GetStall(); stall != nil {
 			stalled[stall.Reason]++
 		}
+
 		if spent := trainjob.TimeSpent(&job.Status, now); spent != nil {
 			total := namespaces[job.Namespace]
 			total.PendingSeconds += spent.PendingSeconds
@@ -151,6 +172,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 			total.StalledSeconds += spent.StalledSeconds
 			namespaces[job.Namespace] = total
 		}
+
 		if deadline, ok := trainjob.Deadline(job, c.DeadlineFrom, now); ok {
 			timers[TimerDeadline] = timers[TimerDeadline].add(now.Sub(deadline))
 		}
@@ -165,23 +187,27 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 			gauge(c.total, float64(byState[state]), string(state), runtime.name, runtime.framework)
 		}
 	}
+
 	if isLeader {
 		for _, reason := range stallReasons {
 			gauge(c.stalled, float64(stalled[reason]), string(reason))
 		}
 	}
+
 	for key, stats := range byReason {
 		gauge(c.byReason, float64(stats.count), string(key.state), key.reason)
 		if key.state == trainer.TrainJobPending {
 			gauge(c.oldestPending, stats.longest.Seconds(), key.reason)
 		}
 	}
+
 	for name, total := range namespaces {
 		gauge(c.timeSpent, float64(total.PendingSeconds), name, "Pending")
 		gauge(c.timeSpent, float64(total.SuspendedSeconds), name, "Suspended")
 		gauge(c.timeSpent, float64(total.RunningSeconds), name, "Running")
 		gauge(c.timeSpent, float64(total.StalledSeconds), name, "Stalled")
 	}
+
 	for _, timer := range Timers() {
 		gauge(c.timers, float64(timers[timer].count), string(timer))
 		gauge(c.overdue, timers[timer].longest.Seconds(), string(timer))
@@ -197,14 +223,18 @@ type reasonLabels struct {
 func (c *trainJobCollector) reasonLabel(job *trainer.TrainJob) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	reason, used := job.Status.Reason, c.reasons
+
+	reason := job.Status.Reason
+	used := c.reasons
 	if f := job.Status.LastFailure; trainjob.IsPreflightResult(f) && f.Reason == reason {
 		used = c.preflightReasons
 	}
+
 	overLimit := used.Len() >= maxReasons && !used.Has(reason)
 	if reason == "" || overLimit {
 		return labelValueOther
 	}
+
 	used.Insert(reason)
 	return reason
 }
@@ -220,12 +250,16 @@ func (c *trainJobCollector) allowedRuntimeNames() []string {
 	return names[:min(len(names), maxRuntimes)]
 }
 
-type runtimeLabels struct{ name, framework string }
+type runtimeLabels struct {
+	name      string
+	framework string
+}
 
 // runtimeLabels returns the runtime and framework label values for a TrainJob. It reads the framework from the
 // current runtime, because decoding every snapshot on each scrape would be too expensive.
 func (c *trainJobCollector) runtimeLabels(job *trainer.TrainJob, allowedNames []string) runtimeLabels {
-	result, name := runtimeLabels{name: runtimeOther, framework: frameworkUnknown}, job.Spec.RuntimeRef.Name
+	result := runtimeLabels{name: runtimeOther, framework: frameworkUnknown}
+	name := job.Spec.RuntimeRef.Name
 	switch trainjob.RuntimeKind(job) {
 	case trainer.Kind(trainer.ClusterTrainingRuntimeKind):
 		runtime, err := c.ClusterTrainingRuntimes.Get(name)
@@ -233,15 +267,23 @@ func (c *trainJobCollector) runtimeLabels(job *trainer.TrainJob, allowedNames []
 			result.name = runtimeMissing
 			break
 		}
-		result.framework = cmp.Or(framework.Name(runtime.Spec.MLPolicy), frameworkNone)
+		result.framework = frameworkLabel(runtime.Spec.MLPolicy)
 		if _, found := slices.BinarySearch(allowedNames, name); found {
 			result.name = name
 		}
 	case trainer.Kind(trainer.TrainingRuntimeKind):
 		result.name = runtimeNamespaced
 		if runtime, err := c.TrainingRuntimes.TrainingRuntimes(job.Namespace).Get(name); err == nil {
-			result.framework = cmp.Or(framework.Name(runtime.Spec.MLPolicy), frameworkNone)
+			result.framework = frameworkLabel(runtime.Spec.MLPolicy)
 		}
 	}
+
 	return result
+}
+
+func frameworkLabel(policy *trainer.MLPolicy) string {
+	if name := framework.Name(policy); name != "" {
+		return name
+	}
+	return frameworkNone
 }

@@ -35,11 +35,13 @@ func (c *writeCounter) RoundTrip(request *http.Request) (*http.Response, error) 
 	if verb == "" {
 		return response, err
 	}
+
 	code := codeNoResponse
 	if err == nil {
 		code = strconv.Itoa(response.StatusCode)
 	}
 	c.metrics.apiWrites.WithLabelValues(verb, resource, code).Inc()
+
 	return response, err
 }
 
@@ -50,7 +52,8 @@ func (c *writeCounter) WrappedRoundTripper() http.RoundTripper { return c.next }
 // has the form [PROXY-PREFIX/](api/VERSION|apis/GROUP/VERSION)/[namespaces/NAME/]RESOURCE[/NAME[/SUBRESOURCE]].
 func parseWrite(method, path string) (verb, resource string) {
 	rest := strings.Split(strings.Trim(path, "/"), "/")
-	switch i := slices.IndexFunc(rest, func(part string) bool { return part == "api" || part == "apis" }); {
+	i := slices.IndexFunc(rest, func(part string) bool { return part == "api" || part == "apis" })
+	switch {
 	case i >= 0 && rest[i] == "api":
 		rest = rest[min(i+2, len(rest)):]
 	case i >= 0:
@@ -58,9 +61,11 @@ func parseWrite(method, path string) (verb, resource string) {
 	default:
 		rest = nil
 	}
+
 	if len(rest) > 2 && rest[0] == "namespaces" {
 		rest = rest[2:]
 	}
+
 	switch method {
 	case http.MethodPost:
 		verb = "create"
@@ -76,12 +81,15 @@ func parseWrite(method, path string) (verb, resource string) {
 	default:
 		return "", ""
 	}
+
 	if len(rest) == 0 {
 		return verb, labelValueOther
 	}
+
 	resource = rest[0]
 	if len(rest) > 2 {
 		resource += "/" + rest[2]
 	}
+
 	return verb, boundedLabelValue(writtenResources, resource)
 }

@@ -57,20 +57,25 @@ func (o *Options) Start(ctx context.Context, config *rest.Config, insecure *http
 		insecure.Handle("GET "+path, metrics.Handler())
 		return func() {}, nil
 	}
+
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, err
 	}
+
 	cert, key, err := certutil.GenerateSelfSignedCertKey("localhost", nil, nil)
 	if err != nil {
 		return nil, fmt.Errorf("failed to generate the metrics certificate: %w", err)
 	}
+
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
 		return nil, err
 	}
+
 	mux := http.NewServeMux()
 	mux.Handle("GET "+path, withAuthorization(client, metrics.Handler()))
+
 	server, err := httpserver.Start(ctx, &http.Server{
 		Addr:         o.BindAddress,
 		Handler:      mux,
@@ -82,6 +87,7 @@ func (o *Options) Start(ctx context.Context, config *rest.Config, insecure *http
 	if err != nil {
 		return nil, fmt.Errorf("--metrics-bind-address: %w", err)
 	}
+
 	klog.FromContext(ctx).Info("Serving metrics", "address", server.Address())
 	return func() { server.Stop(ctx) }, nil
 }
@@ -103,10 +109,12 @@ func withAuthorization(client kubernetes.Interface, next http.Handler) http.Hand
 				code = http.StatusTooManyRequests
 			}
 		}
+
 		if code != http.StatusOK {
 			http.Error(w, http.StatusText(code)+": metrics require the token of a user with the ClusterRole trainjob-metrics-reader", code)
 			return
 		}
+
 		next.ServeHTTP(w, r)
 	})
 }
@@ -121,6 +129,7 @@ func authorize(ctx context.Context, client kubernetes.Interface, token string) (
 	if !identity.Status.Authenticated {
 		return http.StatusUnauthorized, nil
 	}
+
 	user := identity.Status.User
 	access := &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{
 		User:                  user.Username,
@@ -129,14 +138,17 @@ func authorize(ctx context.Context, client kubernetes.Interface, token string) (
 		Extra:                 map[string]authorizationv1.ExtraValue{},
 		NonResourceAttributes: &authorizationv1.NonResourceAttributes{Verb: "get", Path: path},
 	}}
+
 	for key, value := range user.Extra {
 		access.Spec.Extra[key] = authorizationv1.ExtraValue(value)
 	}
+
 	if access, err = client.AuthorizationV1().SubjectAccessReviews().Create(ctx, access, metav1.CreateOptions{}); err != nil {
 		return http.StatusServiceUnavailable, err
 	}
 	if !access.Status.Allowed {
 		return http.StatusForbidden, nil
 	}
+
 	return http.StatusOK, nil
 }
