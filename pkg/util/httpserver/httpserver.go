@@ -62,12 +62,15 @@ func Start(ctx context.Context, server *http.Server, options Options) (*Server, 
 	if err != nil {
 		return nil, err
 	}
+
 	l := &listener{Listener: socket, limit: cmp.Or(options.MaxConnections, defaultMaxConnections), clients: map[string]*client{}}
 	s := &Server{http: server, options: options, address: l.Addr().String(), done: make(chan struct{})}
 	logger := klog.FromContext(ctx).WithValues("address", s.address)
+
 	server.BaseContext = func(net.Listener) context.Context { return ctx }
 	server.ConnContext = l.connContext
 	server.MaxHeaderBytes = cmp.Or(server.MaxHeaderBytes, defaultMaxHeaderBytes)
+
 	handler := server.Handler
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if keepAlive := l.startRequest(r); !keepAlive {
@@ -75,6 +78,7 @@ func Start(ctx context.Context, server *http.Server, options Options) (*Server, 
 		}
 		handler.ServeHTTP(w, r)
 	})
+
 	serve := server.Serve
 	if server.TLSConfig != nil {
 		handshakes := NewRateLimiter(handshakeRate, handshakeBurst)
@@ -85,17 +89,21 @@ func Start(ctx context.Context, server *http.Server, options Options) (*Server, 
 			}
 			return nil, nil
 		}
+
 		server.Protocols = &http.Protocols{}
 		server.Protocols.SetHTTP1(true)
-		server.ErrorLog = log.New(logWriter{logger}, "", 0)
+		server.ErrorLog = log.New(logWriter{logger: logger}, "", 0)
+
 		serve = func(l net.Listener) error { return server.ServeTLS(l, "", "") }
 	}
+
 	go func() {
 		defer close(s.done)
 		if err := serve(l); !errors.Is(err, http.ErrServerClosed) {
 			logger.Error(err, "HTTP server failed")
 		}
 	}()
+
 	return s, nil
 }
 
@@ -106,6 +114,7 @@ func (s *Server) Address() string { return s.address }
 func (s *Server) Stop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.options.ShutdownTimeout)
 	defer cancel()
+
 	if err := s.http.Shutdown(ctx); err != nil {
 		_ = s.http.Close()
 	}

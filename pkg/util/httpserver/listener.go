@@ -48,7 +48,9 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	address := hostFromAddress(accepted.RemoteAddr().String())
+
 	l.mu.Lock()
 	if l.clients[address] == nil {
 		l.clients[address] = &client{address: address}
@@ -56,6 +58,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	c := &conn{Conn: accepted, listener: l, client: l.clients[address], cancel: func() {}}
 	c.client.conns = append(c.client.conns, c)
 	l.mu.Unlock()
+
 	l.addSlots(c, 1)
 	return c, nil
 }
@@ -65,13 +68,16 @@ func (l *listener) Accept() (net.Conn, error) {
 func (l *listener) addSlots(c *conn, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	own := c.client
 	if own == nil {
 		return
 	}
+
 	c.slots += n
 	own.used += n
 	l.used += n
+
 	for l.used > l.limit {
 		largest := own
 		for _, candidate := range l.clients {
@@ -79,6 +85,7 @@ func (l *listener) addSlots(c *conn, n int) {
 				largest = candidate
 			}
 		}
+
 		victim := largest.conns[0]
 		l.release(victim)
 		go victim.Conn.Close() // Close waits for the connection's reader, which may not be scheduled for a while.
@@ -90,12 +97,15 @@ func (l *listener) release(c *conn) {
 	if c.client == nil {
 		return
 	}
+
 	l.used -= c.slots
 	c.client.used -= c.slots
 	c.client.remove(c)
+
 	if len(c.client.conns) == 0 {
 		delete(l.clients, c.client.address)
 	}
+
 	c.client = nil
 	c.cancel()
 }
@@ -109,6 +119,7 @@ func (c *client) remove(target *conn) {
 func (l *listener) startRequest(r *http.Request) (keepAlive bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if c := r.Context().Value(connKey{}).(*conn); c.client != nil {
 		c.client.remove(c)
 		c.client.conns = append(c.client.conns, c)
@@ -124,8 +135,10 @@ func (l *listener) connContext(ctx context.Context, accepted net.Conn) context.C
 		accepted = secure.NetConn()
 	}
 	c := accepted.(*conn)
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	ctx, c.cancel = context.WithCancel(ctx)
 	return context.WithValue(ctx, connKey{}, c)
 }

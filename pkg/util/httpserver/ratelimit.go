@@ -30,10 +30,12 @@ func NewRateLimiter(perSecond rate.Limit, burst int) *RateLimiter {
 func (l *RateLimiter) Reserve(key string, now time.Time, n int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	bucket := l.bucket(key)
 	if missing := 1 - bucket.TokensAt(now); missing > 0 {
 		return time.Duration(missing / float64(l.rate) * float64(time.Second))
 	}
+
 	bucket.AllowN(now, n)
 	return 0
 }

@@ -56,22 +56,28 @@ func (l *ReviewLimiter) Do(r *http.Request, review func(context.Context) (failed
 	if err := l.checkFailures(client); err != nil {
 		return err
 	}
+
 	queueCtx, cancel := context.WithTimeout(r.Context(), queueTimeout)
 	defer cancel()
+
 	release, ok := l.semaphore.Acquire(queueCtx, client)
 	if !ok {
 		return ErrOverloaded
 	}
 	defer release()
+
 	// The client may have reached its limit while this request was waiting.
 	if err := l.checkFailures(client); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), ReviewTimeout)
 	defer cancel()
+
 	if review(ctx) {
 		l.failures.charge(client, time.Now())
 	}
+
 	return nil
 }
 

@@ -49,12 +49,16 @@ func (s *Semaphore) Acquire(ctx context.Context, client string) (release func(),
 		for _, slots := range held {
 			<-slots
 		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if own.users--; own.users == 0 {
+
+		own.users--
+		if own.users == 0 {
 			delete(s.clients, client)
 		}
 	}
+
 	wait := func(slots chan struct{}) bool {
 		select {
 		case slots <- struct{}{}:
@@ -64,6 +68,7 @@ func (s *Semaphore) Acquire(ctx context.Context, client string) (release func(),
 			return false
 		}
 	}
+
 	if wait(own.slots) {
 		select {
 		case s.admitted <- struct{}{}:
@@ -74,6 +79,7 @@ func (s *Semaphore) Acquire(ctx context.Context, client string) (release func(),
 		default:
 		}
 	}
+
 	release()
 	return nil, false
 }

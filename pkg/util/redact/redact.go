@@ -47,24 +47,36 @@ var (
 	}{
 		// A password in a URL can contain unescaped / and @. Two to five digits before a slash are a port, not a password.
 		{
-			[]string{"://"},
-			regexp.MustCompile(`://([^/\s"':\[]*:(\d*[^\d/\s"']|\d?/|\d{6})[^\s"']*|[^/\s"']+)@`),
-			"://" + MaskedValue + "@",
+			hints:       []string{"://"},
+			pattern:     regexp.MustCompile(`://([^/\s"':\[]*:(\d*[^\d/\s"']|\d?/|\d{6})[^\s"']*|[^/\s"']+)@`),
+			replacement: "://" + MaskedValue + "@",
 		},
-		{[]string{"PRIVATE KEY"}, regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END |$)`), "${1}" + MaskedValue + "${2}"},
-		{[]string{"Bearer "}, regexp.MustCompile(`Bearer [\w.~+/=-]{16,}`), "Bearer " + MaskedValue},
-		{[]string{"curl "}, regexp.MustCompile(`( (?:-u|--user)[ =]["']?[^\s:]+:)[^\s"']+`), "${1}" + MaskedValue},
 		{
-			[]string{" login "},
-			regexp.MustCompile(`(wandb login (?:--\S+ )*|(?:docker|podman) login (?:\S+ ){0,4}-p )\w\S*`),
-			"${1}" + MaskedValue,
+			hints:       []string{"PRIVATE KEY"},
+			pattern:     regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END |$)`),
+			replacement: "${1}" + MaskedValue + "${2}",
+		},
+		{
+			hints:       []string{"Bearer "},
+			pattern:     regexp.MustCompile(`Bearer [\w.~+/=-]{16,}`),
+			replacement: "Bearer " + MaskedValue,
+		},
+		{
+			hints:       []string{"curl "},
+			pattern:     regexp.MustCompile(`( (?:-u|--user)[ =]["']?[^\s:]+:)[^\s"']+`),
+			replacement: "${1}" + MaskedValue,
+		},
+		{
+			hints:       []string{" login "},
+			pattern:     regexp.MustCompile(`(wandb login (?:--\S+ )*|(?:docker|podman) login (?:\S+ ){0,4}-p )\w\S*`),
+			replacement: "${1}" + MaskedValue,
 		},
 		// Hugging Face, GitHub, GitLab, OpenAI, Anthropic and Slack tokens, AWS access key IDs, and JWTs.
 		{
-			[]string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
-			regexp.MustCompile(`\b((hf|gh[pos])_[A-Za-z0-9]{30,}|(github_pat_|glpat-|sk-|xox[abp]-)[\w-]{20,}|` +
+			hints: []string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
+			pattern: regexp.MustCompile(`\b((hf|gh[pos])_[A-Za-z0-9]{30,}|(github_pat_|glpat-|sk-|xox[abp]-)[\w-]{20,}|` +
 				`A[KS]IA[A-Z0-9]{16}|eyJ[\w-]+\.eyJ[\w.-]+)`),
-			MaskedValue,
+			replacement: MaskedValue,
 		},
 	}
 
@@ -95,8 +107,10 @@ func StripControl(text string) string { return controlRegexp.ReplaceAllLiteralSt
 // IsSecret reports whether the value of a setting, such as an environment variable or a flag, is probably a secret.
 // A number is a secret only if the name suggests a password, so metrics such as mean_token_accuracy are not secrets.
 func IsSecret(name, value string) bool {
-	return value != "" && secretNameRegexp.MatchString(name) && !tokenizerNameRegexp.MatchString(name) &&
-		(!literalRegexp.MatchString(value) || passwordNameRegexp.MatchString(name))
+	if value == "" || !secretNameRegexp.MatchString(name) || tokenizerNameRegexp.MatchString(name) {
+		return false
+	}
+	return !literalRegexp.MatchString(value) || passwordNameRegexp.MatchString(name)
 }
 
 // MaskSecrets replaces the secrets in text with MaskedValue, on a best-effort basis. It detects well-known credential formats,
@@ -111,15 +125,15 @@ func MaskSecrets(text string) string {
 			}
 		}
 	}
+
 	var masked strings.Builder
 	copied := 0
 	for i := 0; i < len(text); {
-		length := strings.IndexFunc(text[i:], func(r rune) bool {
-			return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' || r == '-' || r == '.')
-		})
+		length := strings.IndexFunc(text[i:], endsName)
 		if length < 0 {
 			break
 		}
+
 		name := text[i : i+length]
 		i += max(length, 1)
 		if start, end := findSecret(name, text[i:]); start < end {
@@ -129,10 +143,22 @@ func MaskSecrets(text string) string {
 			copied = i
 		}
 	}
+
 	if copied == 0 {
 		return text
 	}
+
 	return masked.String() + text[copied:]
+}
+
+// endsName reports whether r cannot be part of a setting's name.
+func endsName(r rune) bool {
+	switch {
+	case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9':
+		return false
+	default:
+		return r != '_' && r != '-' && r != '.'
+	}
 }
 
 // findSecret returns the position of a secret value in text, or an empty range if there is none. text is the input
@@ -143,20 +169,25 @@ func findSecret(name, text string) (start, end int) {
 	if !hasHint || !secretNameRegexp.MatchString(name) {
 		return 0, 0
 	}
+
 	peek := func() string { return text[start:min(start+maxLookaheadBytes, len(text))] }
 	match := separatorRegexp.FindStringSubmatch(peek())
 	if match == nil {
 		return 0, 0
 	}
+
 	syntax := shellAssignment
 	for match[syntax] == "" {
 		syntax++
 	}
+
 	start = len(match[0])
 	quote := ""
 	if match := openingQuoteRegexp.FindStringSubmatch(peek()); match != nil {
-		quote, start = match[1], start+len(match[0])
+		quote = match[1]
+		start += len(match[0])
 	}
+
 	scheme := authSchemeRegexp.FindString(peek())
 	start += len(scheme)
 	if !isSecretAssignment(name, syntax, quote, peek()) {
@@ -170,13 +201,18 @@ func findSecret(name, text string) (start, end int) {
 	if syntax == mapEntry && strings.HasSuffix(strings.ToLower(name), "cookie") {
 		delimiters = "\r\n\"'"
 	}
-	value, rest := text[start:], ""
+
+	value := text[start:]
+	rest := ""
 	if i := strings.IndexAny(value, delimiters); i >= 0 {
-		value, rest = value[:i], value[i:]
+		rest = value[i:]
+		value = value[:i]
 	}
+
 	if syntax == mapEntry && scheme == "" && isProse(value, rest) {
 		return 0, 0
 	}
+
 	return start, start + len(strings.TrimRight(value, `,)}]\`))
 }
 
@@ -186,6 +222,7 @@ func isSecretAssignment(name string, syntax int, quote, value string) bool {
 	if !IsSecret(name, value) || strings.HasPrefix(value, MaskedValue) || isExpression(quote, value) {
 		return false
 	}
+
 	isFlag := strings.HasPrefix(name, "--")
 	isNextFlag := strings.HasPrefix(value, "--")
 	switch syntax {
@@ -197,13 +234,15 @@ func isSecretAssignment(name string, syntax int, quote, value string) bool {
 	case mapEntry:
 		return name != "key" && name != "keys" // as in tolerations and selectors
 	}
+
 	return true
 }
 
 // isExpression reports whether a value refers to a secret instead of containing it, like os.environ["X"] or "$X".
 func isExpression(quote, value string) bool {
 	isShellExpansion := quote == `"` && strings.HasPrefix(value, "$")
-	return (quote == "" || isShellExpansion) && expressionRegexp.MatchString(value)
+	isEvaluated := quote == "" || isShellExpansion
+	return isEvaluated && expressionRegexp.MatchString(value)
 }
 
 // quotedValueLength returns the index of the closing quote in text, or the length of text if it was truncated.

@@ -49,7 +49,11 @@ func JoinSentences(first, second string) string {
 // TruncateMiddle omits the middle of a message of more than 800 bytes. It keeps the end, because
 // validation errors quote the rejected value before the reason.
 func TruncateMiddle(message string) string {
-	const head, tail = 200, 600
+	const (
+		head = 200
+		tail = 600
+	)
+
 	if len(message) <= head+tail {
 		return message
 	}
