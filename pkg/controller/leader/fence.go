@@ -27,7 +27,8 @@ type fence struct {
 // allowsWrites reports whether this replica holds the Lease and is allowed to write.
 func (f *fence) allowsWrites() bool {
 	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back. Check both.
-	now, expiry := f.clock.Now(), f.expiry.Load()
+	now := f.clock.Now()
+	expiry := f.expiry.Load()
 	return expiry != nil && now.Before(*expiry) && now.Round(0).Before(expiry.Round(0))
 }
 
@@ -66,10 +67,17 @@ type fencingLock struct {
 
 func (l *fencingLock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
 	record, raw, err := l.Interface.Get(ctx)
-	if err == nil && l.fence.expiry.Load() != nil && record.HolderIdentity != "" && record.HolderIdentity != l.Identity() {
+	if err != nil {
+		return record, raw, err
+	}
+
+	wasLeader := l.fence.expiry.Load() != nil
+	heldByOther := record.HolderIdentity != "" && record.HolderIdentity != l.Identity()
+	if wasLeader && heldByOther {
 		l.lost()
 	}
-	return record, raw, err
+
+	return record, raw, nil
 }
 
 func (l *fencingLock) Create(ctx context.Context, record resourcelock.LeaderElectionRecord) error {

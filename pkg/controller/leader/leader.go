@@ -47,16 +47,23 @@ func Validate(c Config) []error {
 			errs = append(errs, fmt.Errorf("invalid --leader-elect-%s %q: %s", flag, fmt.Sprint(value), message))
 		}
 	}
-	lease, renew, retry := c.LeaseDuration.Duration, c.RenewDeadline.Duration, c.RetryPeriod.Duration
+
+	lease := c.LeaseDuration.Duration
+	renew := c.RenewDeadline.Duration
+	retry := c.RetryPeriod.Duration
 	check(retry > 0, "retry-period", retry, "must be positive")
-	check(float64(renew) > leaderelection.JitterFactor*float64(retry), "renew-deadline", renew, "must be greater than 1.2 times the retry period")
+	check(float64(renew) > leaderelection.JitterFactor*float64(retry), "renew-deadline", renew,
+		"must be greater than 1.2 times the retry period")
 	check(lease > renew, "lease-duration", lease, "must be greater than the renew deadline")
 	check(lease%time.Second == 0, "lease-duration", lease, "must be a whole number of seconds")
 	check(c.ResourceLock == resourcelock.LeasesResourceLock, "resource-lock", c.ResourceLock, "must be leases")
+
 	problems := validation.IsDNS1123Subdomain(c.ResourceName)
 	check(len(problems) == 0, "resource-name", c.ResourceName, strings.Join(problems, "; "))
+
 	problems = validation.IsDNS1123Label(c.ResourceNamespace)
 	check(len(problems) == 0, "resource-namespace", c.ResourceNamespace, strings.Join(problems, "; "))
+
 	return errs
 }
 
@@ -106,21 +113,26 @@ func (e *Elector) Run(ctx context.Context, config *rest.Config, work func(contex
 		work(ctx)
 		return nil
 	}
+
 	config = rest.CopyConfig(config)
 	config.Timeout = e.config.RenewDeadline.Duration / 2 // Leave time to retry a request that hangs.
+
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return err
 	}
+
 	// Fail fast if the namespace does not exist, because client-go would retry forever. Ignore other errors, such as Forbidden.
 	namespace := e.config.ResourceNamespace
 	if _, err := client.CoreV1().Namespaces().Get(ctx, namespace, metav1.GetOptions{}); apierrors.IsNotFound(err) {
 		return fmt.Errorf("--leader-elect-resource-namespace: %w: create the namespace, specify another, or set --leader-elect=false", err)
 	}
+
 	host, err := os.Hostname()
 	if err != nil {
 		return err
 	}
+
 	return e.run(ctx, &resourcelock.LeaseLock{
 		LeaseMeta:  metav1.ObjectMeta{Namespace: namespace, Name: e.config.ResourceName},
 		Client:     client.CoordinationV1(),
@@ -132,6 +144,7 @@ func (e *Elector) run(ctx context.Context, lock resourcelock.Interface, work fun
 	// Leader election continues after ctx is canceled, so that the Lease is renewed while the workers drain.
 	electionCtx, stopElection := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopElection()
+
 	leading := make(chan context.Context, 1)
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 		Name:          e.config.ResourceName,
@@ -147,6 +160,7 @@ func (e *Elector) run(ctx context.Context, lock resourcelock.Interface, work fun
 	if err != nil {
 		return fmt.Errorf("failed to create leader elector: %w", err)
 	}
+
 	e.watchdog.SetLeaderElection(elector)
 	var election sync.WaitGroup
 	election.Go(func() { elector.Run(electionCtx) })
@@ -157,17 +171,21 @@ func (e *Elector) run(ctx context.Context, lock resourcelock.Interface, work fun
 		workCtx, stopWork := context.WithCancel(leaderCtx)
 		defer stopWork()
 		defer context.AfterFunc(ctx, stopWork)()
+
 		work(workCtx)
 	}
+
 	stopElection()
 	election.Wait()
 	if ctx.Err() == nil {
 		return ErrLeadershipLost
 	}
+
 	// Do not use ReleaseOnCancel, because it also releases the Lease after a failed renewal, while the workers are still draining.
 	if elector.IsLeader() {
 		e.release(context.WithoutCancel(ctx), lock)
 	}
+
 	return nil
 }
 
@@ -175,6 +193,7 @@ func (e *Elector) run(ctx context.Context, lock resourcelock.Interface, work fun
 func (e *Elector) release(ctx context.Context, lock resourcelock.Interface) {
 	ctx, cancel := context.WithTimeout(ctx, e.config.RenewDeadline.Duration)
 	defer cancel()
+
 	record, _, err := lock.Get(ctx)
 	if err == nil && record.HolderIdentity == lock.Identity() {
 		err = lock.Update(ctx, resourcelock.LeaderElectionRecord{
