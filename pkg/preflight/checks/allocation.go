@@ -31,9 +31,12 @@ func (c *checker) allocation() allocation {
 	devices = slices.DeleteFunc(devices, func(device string) bool { return !deviceIDRE.MatchString(device) })
 	slices.Sort(devices)
 	devices = slices.Compact(devices)
+
 	// The variable can also be set in the image or by the user, but such values are unlikely to contain GPU UUIDs.
 	hasUUIDs := len(devices) > 0 && strings.HasPrefix(devices[0], "GPU-")
-	if trusted := len(devices) <= c.GPUCount || c.GPUCount < 0 && hasUUIDs; !trusted {
+	withinRequest := len(devices) <= c.GPUCount
+	setByPlugin := c.GPUCount < 0 && hasUUIDs
+	if !withinRequest && !setByPlugin {
 		devices = nil
 	}
 
@@ -45,6 +48,7 @@ func (c *checker) allocation() allocation {
 	if len(devices) > 0 && hasUUIDs {
 		a.distinct = max(files, len(devices))
 	}
+
 	if requested := max(a.expected, c.ClaimedGPUs); requested > 0 && files > requested {
 		a.seesOtherGPUs = true
 		a.distinct = requested
@@ -52,6 +56,7 @@ func (c *checker) allocation() allocation {
 			a.own = devices
 		}
 	}
+
 	return a
 }
 
@@ -65,7 +70,11 @@ var gpuLineRE = regexp.MustCompile(`^GPU (\d+): .*\(UUID: (.*)\)`)
 func (a allocation) selectOwn(list string) (lines string, indexes []string) {
 	for line := range strings.Lines(list) {
 		match := gpuLineRE.FindStringSubmatch(line)
-		if match != nil && (slices.Contains(a.own, match[1]) || slices.Contains(a.own, match[2])) {
+		if match == nil {
+			continue
+		}
+
+		if slices.Contains(a.own, match[1]) || slices.Contains(a.own, match[2]) {
 			lines += line
 			indexes = append(indexes, match[1])
 		}
@@ -93,6 +102,7 @@ func (a allocation) checkCount(found, claimed int) (report.Result, bool) {
 			fmt.Sprintf("found %d GPUs, but expected %d based on the GPU device files", found, a.distinct),
 			"check the node's kernel log for Xid errors, and verify that the pod does not mount the node's /dev"), true
 	}
+
 	return report.Result{}, false
 }
 

@@ -21,21 +21,29 @@ const (
 
 // api checks that the API server is reachable. The request is unauthenticated, so 401 and 403 are treated as success.
 func (c *checker) api(ctx context.Context) report.Result {
-	host, port := c.Getenv("KUBERNETES_SERVICE_HOST"), c.Getenv("KUBERNETES_SERVICE_PORT")
+	host := c.Getenv("KUBERNETES_SERVICE_HOST")
+	port := c.Getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {
 		return skip("NotInCluster", "KUBERNETES_SERVICE_HOST is not set")
 	}
+
 	url := "https://" + net.JoinHostPort(host, port) + "/readyz"
 	ctx, cancel := context.WithTimeout(ctx, min(c.Timeout, requestTimeout))
 	defer cancel()
+
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return fail(report.Fatal, report.ScopeJob, report.ReasonInvalidConfig, err.Error(), "do not override KUBERNETES_SERVICE_HOST")
 	}
+
 	roots := x509.NewCertPool()
 	verify := roots.AppendCertsFromPEM([]byte(c.readFile(serviceAccountCA)))
 	//nolint:gosec // Without a CA bundle, only reachability is checked and the result is a warning.
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, InsecureSkipVerify: !verify}, DisableKeepAlives: true}
+	transport := &http.Transport{
+		TLSClientConfig:   &tls.Config{RootCAs: roots, InsecureSkipVerify: !verify},
+		DisableKeepAlives: true,
+	}
+
 	response, err := transport.RoundTrip(request)
 	if _, invalid := errors.AsType[*tls.CertificateVerificationError](err); invalid {
 		return fail(report.Retryable, report.ScopeCluster, "APICertificateInvalid", url+": "+err.Error(),
@@ -46,6 +54,7 @@ func (c *checker) api(ctx context.Context) report.Result {
 			"check NetworkPolicies and kube-proxy on the node")
 	}
 	defer response.Body.Close()
+
 	message := fmt.Sprintf("%s returned HTTP %d", url, response.StatusCode)
 	switch {
 	case response.StatusCode == http.StatusTooManyRequests || response.StatusCode >= http.StatusInternalServerError:
@@ -54,5 +63,6 @@ func (c *checker) api(ctx context.Context) report.Result {
 		return warn(report.ScopeJob, "APICertificateUnverified", message+", but there is no CA bundle to verify its certificate",
 			"mount the service account token, or skip this check")
 	}
+
 	return pass(message)
 }

@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"regexp"
@@ -55,6 +54,14 @@ func (c *Config) Getenv(name string) string {
 	return ""
 }
 
+// getenvOr is like Getenv, but returns fallback instead of "".
+func (c *Config) getenvOr(name, fallback string) string {
+	if value := c.Getenv(name); value != "" {
+		return value
+	}
+	return fallback
+}
+
 func (c *Config) validate() error {
 	valid := append(Names(), "all")
 	for flag, names := range map[string][]string{"skip": c.Skip, "require": c.Require, "warn-only": c.WarnOnly} {
@@ -64,6 +71,7 @@ func (c *Config) validate() error {
 			}
 		}
 	}
+
 	switch {
 	case c.Timeout <= 0:
 		return fmt.Errorf("invalid --timeout %s: must be positive", c.Timeout)
@@ -78,6 +86,7 @@ func (c *Config) validate() error {
 	case c.DNSFallbackAddr != "" && net.ParseIP(c.DNSFallbackAddr) == nil && strings.Contains(c.DNSFallbackAddr, ":"):
 		return fmt.Errorf("invalid --dns-fallback-addr %q: must be an IP address or a hostname, without a port", c.DNSFallbackAddr)
 	}
+
 	return nil
 }
 
@@ -120,26 +129,34 @@ func (t *topology) address(portOffset int) string {
 // topology parses the torchrun environment variables. If they are not set, it assumes a single pod.
 func (c *Config) topology() (topology, error) {
 	t := topology{host: c.Getenv("PET_MASTER_ADDR"), firstPodName: c.Getenv("PET_MASTER_ADDR"), podsPerJob: 1}
-	port := cmp.Or(c.Getenv("PET_MASTER_PORT"), "29500")
+	port := c.getenvOr("PET_MASTER_PORT", "29500")
+
 	// Atoi returns 0 for invalid input, which the range checks reject.
-	if t.port, _ = strconv.Atoi(port); t.port < 1 || t.port+probePortOffset > 65535 {
+	t.port, _ = strconv.Atoi(port)
+	if t.port < 1 || t.port+probePortOffset > 65535 {
 		return t, fmt.Errorf("invalid PET_MASTER_PORT %q: must be between 1 and 65532", port)
 	}
-	nodes := cmp.Or(c.Getenv("PET_NNODES"), "1")
+
+	nodes := c.getenvOr("PET_NNODES", "1")
 	if strings.Contains(nodes, ":") {
 		return t, fmt.Errorf("invalid PET_NNODES %q: elastic TrainJobs are not supported; remove the preflight container", nodes)
 	}
-	if t.pods, _ = strconv.Atoi(nodes); t.pods < 1 {
+
+	t.pods, _ = strconv.Atoi(nodes)
+	if t.pods < 1 {
 		return t, fmt.Errorf("invalid PET_NNODES %q: must be a positive number", nodes)
 	}
 	if t.pods == 1 {
 		return t, nil
 	}
+
 	index := c.Getenv("PET_NODE_RANK")
 	var err error
-	if t.index, t.podsPerJob, err = parseIndex(index, t.pods); err != nil || t.index < 0 || t.index >= t.pods {
+	t.index, t.podsPerJob, err = parseIndex(index, t.pods)
+	if err != nil || t.index < 0 || t.index >= t.pods {
 		return t, fmt.Errorf("invalid PET_NODE_RANK %q: must be between 0 and %d", index, t.pods-1)
 	}
+
 	return t, nil
 }
 

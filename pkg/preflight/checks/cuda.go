@@ -32,25 +32,31 @@ func (c *checker) cuda(ctx context.Context) report.Result {
 	if c.GPUCount == 0 {
 		return skip(reasonNoGPU, "the container requests no GPUs")
 	}
+
 	// PyTorch takes precedence, because it bundles its own CUDA libraries.
-	required := cmp.Or(
-		firstMatch(majorMinorRE, c.findTorch(ctx).cuda),
-		firstMatch(majorMinorRE, c.Getenv("CUDA_VERSION")),
-		firstMatch(toolkitVersionRE, c.readFile("/usr/local/cuda/version.json")))
+	torchVersion := firstMatch(majorMinorRE, c.findTorch(ctx).cuda)
+	envVersion := firstMatch(majorMinorRE, c.Getenv("CUDA_VERSION"))
+	toolkitVersion := firstMatch(toolkitVersionRE, c.readFile("/usr/local/cuda/version.json"))
+	required := cmp.Or(torchVersion, envVersion, toolkitVersion)
 	if required == "" {
 		return skip("NoCUDA", "the image does not contain CUDA")
 	}
+
 	// If the cuda-compat libraries are on the library path, nvidia-smi reports their CUDA version instead of the driver's.
 	libraries := slices.DeleteFunc(filepath.SplitList(c.Getenv("LD_LIBRARY_PATH")),
 		func(dir string) bool { return strings.Contains(dir, "/compat") })
 	header := c.runTool(ctx, append(slices.Clone(c.Environ), "LD_LIBRARY_PATH="+strings.Join(libraries, ":")), "nvidia-smi")
+
 	supported := firstMatch(smiCUDAVersionRE, header.stdout)
 	// The host's driver version is visible in /proc even if the container has no GPUs.
 	if gpus := c.allocation(); supported == "" && gpus.expected == 0 && gpus.distinct == 0 {
 		return skip(reasonNoGPU, "the container has no NVIDIA GPUs")
 	}
-	driver := cmp.Or(firstMatch(smiDriverVersionRE, header.stdout),
-		firstMatch(procDriverVersionRE, c.readFile("/proc/driver/nvidia/version")))
+
+	driver := firstMatch(smiDriverVersionRE, header.stdout)
+	if driver == "" {
+		driver = firstMatch(procDriverVersionRE, c.readFile("/proc/driver/nvidia/version"))
+	}
 	if driver == "" {
 		return errorResult("DriverUnknown", "cannot determine the driver version: "+header.lastLine(), hintDriverCapabilities)
 	}
@@ -61,10 +67,12 @@ func (c *checker) cuda(ctx context.Context) report.Result {
 	driverSupports := func(major uint64) bool {
 		return minDriverVersions[major] != "" && parseVersion(driver).GE(parseVersion(minDriverVersions[major]))
 	}
+	maySupportMajor := driverSupports(major) || minDriverVersions[major] == ""
+
 	switch {
 	case parseVersion(supported).GE(parseVersion(required)) || driverSupports(major+1):
 		return pass(fmt.Sprintf("driver %s supports the image's CUDA %s", driver, required))
-	case supported == "" && (driverSupports(major) || minDriverVersions[major] == ""):
+	case supported == "" && maySupportMajor:
 		return errorResult("CUDASupportUnknown",
 			fmt.Sprintf("cannot determine whether driver %s fully supports CUDA %s: %s", driver, required, header.lastLine()),
 			hintDriverCapabilities)
@@ -77,10 +85,12 @@ func (c *checker) cuda(ctx context.Context) report.Result {
 			fmt.Sprintf("driver %s supports CUDA %s only through the image's cuda-compat libraries", driver, required),
 			"update the driver if the node does not have data center GPUs")
 	}
+
 	message := fmt.Sprintf("driver %s is too old for CUDA %s", driver, required)
 	if minDriverVersions[major] != "" {
 		message += ", which requires " + minDriverVersions[major] + " or newer"
 	}
+
 	return fail(report.Fatal, report.ScopeJob, reasonDriverTooOld, message, hintDriverTooOld)
 }
 

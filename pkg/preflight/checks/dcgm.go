@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -35,14 +34,25 @@ func (c *checker) dcgm(ctx context.Context, selector []string) report.Result {
 	if c.DCGMHost != "" {
 		args = append(args, "--host", c.DCGMHost)
 	}
+
 	result := c.runTool(ctx, c.Environ, "dcgmi", args...)
 	summary := parseDCGM(result.stdout)
-	exitMessage := fmt.Sprintf("dcgmi exited with code %d: %s", result.exitCode, cmp.Or(summary.runtimeError, result.lastLine()))
+
+	detail := summary.runtimeError
+	if detail == "" {
+		detail = result.lastLine()
+	}
+	exitMessage := fmt.Sprintf("dcgmi exited with code %d: %s", result.exitCode, detail)
+
 	failureMessage := exitMessage
 	if len(summary.failed) > 0 {
 		failureMessage = "DCGM tests failed: " + strings.Join(summary.failed, "; ")
 	}
-	switch code := result.exitCode; {
+
+	code := result.exitCode
+	unexplainedFailure := code == dcgmExitTestFailed && !summary.misconfigured && summary.runtimeError == ""
+
+	switch {
 	case result.isNotFound():
 		return errorResult("ToolMissing", "dcgmi is not installed in this container",
 			"use an image with datacenter-gpu-manager, or unset --dcgm-level")
@@ -52,7 +62,7 @@ func (c *checker) dcgm(ctx context.Context, selector []string) report.Result {
 		return fail(report.Retryable, report.ScopeUnknown, "DCGMBusy", exitMessage, "wait for other DCGM diagnostics on the node to finish")
 	case code == dcgmExitIsolate || summary.faultyGPU:
 		return fail(report.Reschedule, report.ScopeNode, "DCGMFailed", failureMessage, hintCordon)
-	case len(summary.failed) > 0 || code == dcgmExitTestFailed && !summary.misconfigured && summary.runtimeError == "":
+	case len(summary.failed) > 0 || unexplainedFailure:
 		return fail(report.Reschedule, report.ScopeUnknown, "DCGMFailed", failureMessage, "run dcgmi diag on the node when it is idle")
 	case len(summary.warned) > 0:
 		return warn(report.ScopeUnknown, "DCGMWarning", strings.Join(summary.warned, "; "), "run dcgmi diag on the node when it is idle")
@@ -60,13 +70,15 @@ func (c *checker) dcgm(ctx context.Context, selector []string) report.Result {
 		return errorResult("DCGMNotRun", "no test ran: "+exitMessage,
 			"check that a DCGM host engine is running and matches the dcgmi version")
 	}
+
 	return pass(fmt.Sprintf("%d DCGM tests passed", summary.passed))
 }
 
 // dcgmSummary aggregates the test results of a diagnostic run.
 type dcgmSummary struct {
-	passed         int
-	failed, warned []string
+	passed int
+	failed []string
+	warned []string
 	// faultyGPU is true if a test failed with an error that requires isolating or resetting a GPU.
 	faultyGPU bool
 	// misconfigured is true if a test failed because of a configuration issue. Such failures are treated as warnings.
@@ -103,15 +115,19 @@ func parseDCGM(text string) dcgmSummary {
 		} `json:"test_categories"`
 		RuntimeError string `json:"runtime_error"`
 	}
+
 	var output struct {
 		V3 diagnostic `json:"DCGM GPU Diagnostic"`
 		V4 diagnostic `json:"DCGM Diagnostic"`
 	}
+
 	var summary dcgmSummary
-	if json.NewDecoder(strings.NewReader(text[max(strings.Index(text, "{"), 0):])).Decode(&output) != nil {
+	start := max(strings.Index(text, "{"), 0)
+	if err := json.NewDecoder(strings.NewReader(text[start:])).Decode(&output); err != nil {
 		return summary
 	}
 	summary.runtimeError = strings.ReplaceAll(output.V3.RuntimeError+output.V4.RuntimeError, "\n", " ")
+
 	for _, category := range slices.Concat(output.V3.Categories, output.V4.Categories) {
 		for _, test := range category.Tests {
 			for _, result := range test.Results {
@@ -119,6 +135,7 @@ func parseDCGM(text string) dcgmSummary {
 			}
 		}
 	}
+
 	return summary
 }
 
@@ -127,21 +144,30 @@ func (s *dcgmSummary) add(test string, result dcgmResult) {
 	if json.Unmarshal(result.Warnings, &errs) != nil {
 		errs = []dcgmError{{Warning: strings.Trim(string(result.Warnings), "[]\" \t\n")}}
 	}
+
 	line := fmt.Sprintf("%s (GPU %s)", test, strings.Trim(string(result.GPU)+string(result.GPUs)+string(result.Entity), `"`))
-	configErrorsOnly, faulty := len(errs) > 0, false
+	configErrorsOnly := len(errs) > 0
+	faulty := false
 	for _, e := range errs {
 		line = strings.TrimSpace(line + " " + e.Warning)
-		configErrorsOnly = configErrorsOnly && (e.Severity == dcgmSeverityConfig || e.ID == dcgmPersistenceMode)
-		faulty = faulty || e.Severity == dcgmSeverityIsolate || e.Severity == dcgmSeverityReset
+		if e.Severity != dcgmSeverityConfig && e.ID != dcgmPersistenceMode {
+			configErrorsOnly = false
+		}
+		if e.Severity == dcgmSeverityIsolate || e.Severity == dcgmSeverityReset {
+			faulty = true
+		}
 	}
+
 	switch status := strings.ToLower(result.Status); {
 	case status == "pass":
 		s.passed++
 	case status == "warn":
 		s.warned = append(s.warned, line)
 	case status == "fail" && configErrorsOnly:
-		s.warned, s.misconfigured = append(s.warned, line), true
+		s.warned = append(s.warned, line)
+		s.misconfigured = true
 	case status == "fail":
-		s.failed, s.faultyGPU = append(s.failed, line), s.faultyGPU || faulty
+		s.failed = append(s.failed, line)
+		s.faultyGPU = s.faultyGPU || faulty
 	}
 }

@@ -39,6 +39,7 @@ func (c *checker) dns(ctx context.Context) report.Result {
 	if c.job.host == "" {
 		return skip(reasonNoAddress, messageNoAddress)
 	}
+
 	res := c.resolveRepeatedly(ctx)
 	if res.Scope != report.ScopeCluster || c.DNSFallbackAddr == "" {
 		return res
@@ -47,13 +48,15 @@ func (c *checker) dns(ctx context.Context) report.Result {
 		res.Message += "; cannot use the fallback address: " + err.Error()
 		return res
 	}
+
 	return warn(res.Scope, res.Reason, res.Message+"; continuing with the fallback address "+c.DNSFallbackAddr, res.Hint)
 }
 
 // lookupHistory summarizes the lookups of a name.
 type lookupHistory struct {
 	// total and failed count the lookups since the name first resolved.
-	total, failed int
+	total  int
+	failed int
 	// consecutive is the number of successful lookups since the last failure.
 	consecutive int
 	// serverFailed is true if a counted lookup failed with an error that the propagation of a new record does not explain.
@@ -69,6 +72,7 @@ func (h *lookupHistory) add(err error) {
 		h.lastResolved = time.Now()
 		return
 	}
+
 	h.consecutive = 0
 	h.lastError = err
 	if h.total > 0 {
@@ -101,7 +105,8 @@ func (h *lookupHistory) result(host string) report.Result {
 		res.Reason = "DNSNameNotFound"
 		res.Hint = "check that the runtime does not disable network.publishNotReadyAddresses, and " + hintClusterDNS
 	} else if dnsErr, ok := errors.AsType[*net.DNSError](h.lastError); ok && dnsErr.IsTimeout {
-		res.Reason, res.Hint = "DNSTimeout", "check NetworkPolicies and the cluster DNS service"
+		res.Reason = "DNSTimeout"
+		res.Hint = "check NetworkPolicies and the cluster DNS service"
 	}
 	return res
 }
@@ -112,6 +117,7 @@ func (c *checker) resolveRepeatedly(ctx context.Context) report.Result {
 	deadline := time.Now().Add(c.Timeout)
 	logWaiting := sync.OnceFunc(func() { c.Logf("dns: waiting for pod 0 (%s) to be scheduled", c.job.host) })
 	var delay time.Duration
+
 	for ; ctx.Err() == nil && !history.isStable(); sleep(ctx, delay) {
 		err := c.lookup(ctx, c.job.host)
 		history.add(err)
@@ -135,6 +141,7 @@ func (c *checker) resolveRepeatedly(ctx context.Context) report.Result {
 			break
 		}
 	}
+
 	return history.result(c.job.host)
 }
 
@@ -159,6 +166,7 @@ func (c *checker) useFallback(ctx context.Context) error {
 	if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 		return err
 	}
+
 	if err := c.writeHostsFile(addresses[0] + "\t" + c.job.firstPodName + "\n"); err != nil {
 		return err
 	}

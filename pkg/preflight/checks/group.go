@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,7 +33,8 @@ const (
 // no pod starts training before the checks have finished on its peers.
 type group struct {
 	// index and size are those of the TrainJob, or 0 and 1 if the pod runs the checks without its peers.
-	index, size int
+	index int
+	size  int
 	// incomplete is the result to report if the checks pass but some peers did not join.
 	incomplete *report.Result
 	// peers holds the open connections. Pod 0 is connected to every other pod; other pods are connected only to pod 0.
@@ -83,6 +83,7 @@ type event struct {
 func (g *group) watch(conn net.Conn) {
 	defer conn.Close()
 	defer context.AfterFunc(g.closed, func() { conn.Close() })()
+
 	decoder := json.NewDecoder(io.LimitReader(conn, maxConnectionBytes))
 	for e := (event{}); e.err == nil; {
 		e = event{from: conn}
@@ -98,7 +99,11 @@ func (g *group) watch(conn net.Conn) {
 // send writes m to each connection. If a write fails, the connection is closed, so that watch reports the error.
 func send(m message, to ...net.Conn) {
 	for _, conn := range to {
-		if conn.SetWriteDeadline(time.Now().Add(resultGracePeriod)) != nil || json.NewEncoder(conn).Encode(m) != nil {
+		err := conn.SetWriteDeadline(time.Now().Add(resultGracePeriod))
+		if err == nil {
+			err = json.NewEncoder(conn).Encode(m)
+		}
+		if err != nil {
 			conn.Close()
 		}
 	}
@@ -117,18 +122,24 @@ func (c *checker) joinGroup(ctx context.Context) (err error) {
 	if c.group != nil {
 		return nil
 	}
+
 	c.group = &group{size: 1, events: make(chan event)}
 	c.group.closed, c.group.close = context.WithCancel(ctx)
+
 	waitCtx, cancel := context.WithDeadline(ctx, c.peerDeadline)
 	defer cancel()
+
 	switch {
 	case c.job.pods == 1:
+		return nil
 	case c.job.host == "":
 		c.group.incomplete = new(skip(reasonNoAddress, messageNoAddress))
 	default:
 		err = c.waitForPeers(waitCtx)
 	}
-	if err != nil && waitCtx.Err() != nil && ctx.Err() == nil {
+
+	timedOut := waitCtx.Err() != nil && ctx.Err() == nil
+	if err != nil && timedOut {
 		// Close the connections, so that the other pods do not wait for this pod.
 		c.group.close()
 		c.group.incomplete = new(c.peerTimeoutResult())
@@ -137,6 +148,7 @@ func (c *checker) joinGroup(ctx context.Context) (err error) {
 	if err != nil {
 		c.leaveGroup()
 	}
+
 	return err
 }
 
@@ -154,11 +166,18 @@ func (c *checker) waitForPeers(ctx context.Context) error {
 	if c.job.index == 0 {
 		join = c.serveGroup
 	}
+
 	err := join(ctx)
 	cancel()
-	if watchErr := <-unreachable; err != nil {
-		return cmp.Or(watchErr, err)
+	watchErr := <-unreachable
+
+	if err != nil && watchErr != nil {
+		return watchErr
 	}
+	if err != nil {
+		return err
+	}
+
 	c.nextUnreachableSince = time.Time{}
 	return nil
 }
@@ -176,39 +195,49 @@ func (c *checker) serveGroup(ctx context.Context) error {
 		return err
 	}
 	defer listener.Close()
+
 	go func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 			go g.watch(conn)
 		}
 	}()
+
 	c.Logf("waiting for the other pods to join")
 	joined := map[int]net.Conn{}
 	g.nodes = make([]string, c.job.pods)
 	g.nodes[0] = c.Node
+
 	for len(joined)+1 < c.job.pods {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case e := <-g.events:
 			maps.DeleteFunc(joined, func(_ int, conn net.Conn) bool { return conn == e.from })
-			if e.err != nil || e.Kind != msgHello || e.UID != c.TrainJobUID || e.Index < 1 || e.Index >= c.job.pods {
+
+			isHello := e.err == nil && e.Kind == msgHello
+			isPeer := e.UID == c.TrainJobUID && e.Index >= 1 && e.Index < c.job.pods
+			if !isHello || !isPeer {
 				e.from.Close()
 				continue
 			}
+
 			if replaced := joined[e.Index]; replaced != nil {
 				replaced.Close()
 			}
+
 			joined[e.Index] = e.from
 			g.nodes[e.Index] = e.Node
 			c.Logf("pod %d joined", e.Index)
 		}
 	}
+
 	g.size = c.job.pods
 	g.addresses = make([]string, g.size)
 	for index := 1; index < g.size; index++ {
 		g.peers = append(g.peers, joined[index])
 		g.addresses[index], _, _ = net.SplitHostPort(joined[index].RemoteAddr().String()) // A TCP address is always valid.
 	}
+
 	send(message{Kind: msgStart, Addresses: g.addresses, Nodes: g.nodes}, g.peers...)
 	return nil
 }
@@ -217,10 +246,13 @@ func (c *checker) serveGroup(ctx context.Context) error {
 func (c *checker) connectToGroup(ctx context.Context) error {
 	g := c.group
 	c.Logf("waiting for pod 0 (%s) and the other pods", c.job.host)
+
 	deadline := time.Now().Add(c.Timeout)
 	for delay := pollInterval; ctx.Err() == nil; delay = min(delay+pollInterval, maxPollInterval) {
 		conn, err := c.dial(ctx, c.job.address(groupPortOffset))
-		refused := errors.Is(err, syscall.ECONNREFUSED)
+		// Pod 0 has no DNS record until it is scheduled, and does not listen until its local checks have passed.
+		isStarting := isNotFound(err) || errors.Is(err, syscall.ECONNREFUSED)
+
 		switch {
 		case err == nil:
 			go g.watch(conn)
@@ -231,22 +263,27 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 					return ctx.Err()
 				case e = <-g.events:
 				}
+
 				if e.Kind == msgStart && len(e.Addresses) == c.job.pods && len(e.Nodes) == c.job.pods {
 					g.addresses = e.Addresses
 					g.nodes = e.Nodes
-					g.index, g.size, g.peers = c.job.index, c.job.pods, []net.Conn{conn}
+					g.index = c.job.index
+					g.size = c.job.pods
+					g.peers = []net.Conn{conn}
 					return nil
 				}
 			}
-		case !refused && !isNotFound(err) && time.Now().After(deadline):
+		case !isStarting && time.Now().After(deadline):
 			return err
 		}
-		// Pod 0 has no DNS record until it is scheduled, and does not listen until its local checks have passed.
-		if err == nil || refused || isNotFound(err) {
+
+		if err == nil || isStarting {
 			deadline = time.Now().Add(c.Timeout)
 		}
+
 		sleep(ctx, delay)
 	}
+
 	return ctx.Err()
 }
 
@@ -264,13 +301,18 @@ func (c *checker) runRound(ctx context.Context, partners []int, check func(conte
 		defer close(done)
 		done <- check(checkCtx)
 	}()
+
 	// Wait for the check to release its ports and GPUs before returning.
-	defer func() { abort(); <-done }()
+	defer func() {
+		abort()
+		<-done
+	}()
 
 	var local report.Result
 	r := &round{group: g, partners: partners, abort: abort, reported: map[int]bool{}}
 	running := done
 	timeout := time.After(2*c.Timeout + resultGracePeriod) // Loading PyTorch and the all-reduce have separate timeouts.
+
 	for r.decision.Kind != msgDecision {
 		var err error
 		select {
@@ -291,6 +333,7 @@ func (c *checker) runRound(ctx context.Context, partners []int, check func(conte
 			return local, message{}, err
 		}
 	}
+
 	return local, r.decision, nil
 }
 
@@ -332,6 +375,7 @@ func (r *round) handle(e event) error {
 	case e.Kind == msgDecision:
 		r.decision = e.message
 	}
+
 	return nil
 }
 
@@ -349,6 +393,7 @@ func (r *round) collect(index int, res report.Result) {
 		r.decision.Index = index
 		r.decision.Result = res
 	}
+
 	if len(r.reported) == r.size {
 		r.decision.Kind = msgDecision
 		send(r.decision, r.peers...)

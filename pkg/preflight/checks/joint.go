@@ -70,6 +70,7 @@ func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Resul
 		return check(ctx, team{host: c.job.host, index: g.index, size: g.size})
 	})
 	res := decision.Result
+
 	switch {
 	case err != nil:
 		return skip(reasonPeerLost, "")
@@ -91,6 +92,7 @@ func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Resul
 		c.searched = true
 		faulty, err = c.findFaultyPods(ctx, check)
 	}
+
 	switch {
 	case err != nil:
 		return skip(reasonPeerLost, "")
@@ -99,6 +101,7 @@ func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Resul
 	case len(faulty) > 1:
 		return c.blame(faulty, res.Reason, fmt.Sprintf("pods %v failed with partners that work with each other: %s", faulty, res.Message))
 	}
+
 	res.Scope = report.ScopeGroup
 	res.Message = "no faulty node was identified: " + res.Message
 	return res
@@ -120,12 +123,14 @@ func (c *checker) findFaultyPods(ctx context.Context, check jointCheck) ([]int, 
 	if g.size <= minFailedPartners {
 		return nil, nil
 	}
+
 	search := newPairSearch(g.size)
 	for range maxPairRounds {
 		partners := search.nextRound()
 		if partners == nil {
 			break
 		}
+
 		_, decision, err := c.runRound(ctx, partners, func(ctx context.Context) report.Result {
 			return c.runInPair(ctx, partners[g.index], check)
 		})
@@ -143,6 +148,7 @@ func (c *checker) findFaultyPods(ctx context.Context, check jointCheck) ([]int, 
 			faulty = append(faulty, index)
 		}
 	}
+
 	confirmed, err := c.findPodsFailingAlone(ctx, doubtful, check)
 	faulty = append(faulty, confirmed...)
 	return faulty[:min(len(faulty), report.MaxFaultyIndexes)], err
@@ -153,6 +159,7 @@ func (c *checker) findPodsFailingAlone(ctx context.Context, indexes []int, check
 	if len(indexes) == 0 {
 		return nil, nil
 	}
+
 	g := c.group
 	_, decision, err := c.runRound(ctx, slices.Repeat([]int{noPartner}, g.size), func(ctx context.Context) report.Result {
 		if !slices.Contains(indexes, g.index) {
@@ -160,6 +167,7 @@ func (c *checker) findPodsFailingAlone(ctx context.Context, indexes []int, check
 		}
 		return check(ctx, team{host: "127.0.0.1", size: 1})
 	})
+
 	return slices.DeleteFunc(indexes, func(index int) bool {
 		return !slices.Contains(decision.Failed, index) || slices.Contains(decision.NotStarted, index)
 	}), err
@@ -170,6 +178,7 @@ func (c *checker) runInPair(ctx context.Context, partner int, check jointCheck) 
 	if partner == noPartner {
 		return skip("NoPartner", "")
 	}
+
 	g := c.group
 	address := func(index int) string { return cmp.Or(g.addresses[index], c.job.host) }
 	pair := team{host: address(min(g.index, partner)), size: 2}
@@ -182,6 +191,7 @@ func (c *checker) runInPair(ctx context.Context, partner int, check jointCheck) 
 	if !c.isUnreachable(ctx, address(partner)) {
 		res = check(ctx, pair)
 	}
+
 	c.Logf("repeated the check with only pod %d: %s: %s", partner, res.Status, res.Message)
 	return res
 }

@@ -38,6 +38,7 @@ func (s *pairSearch) nextRound() []int {
 	}
 
 	partners := slices.Repeat([]int{noPartner}, len(s.passed))
+
 	// A working partner is preferred, because a failure with another suspect does not show which of them is faulty.
 	candidates := slices.Concat(working, suspects)
 	paired := false
@@ -51,9 +52,11 @@ func (s *pairSearch) nextRound() []int {
 			paired = true
 		}
 	}
+
 	if !paired {
 		return nil
 	}
+
 	return partners
 }
 

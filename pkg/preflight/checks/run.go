@@ -66,6 +66,7 @@ func newChecker(config Config) (*checker, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &checker{Config: config, peerDeadline: time.Now().Add(config.PeerTimeout)}
 	if c.paths, err = parseStoragePaths(config.Mounts, config.StoragePaths); err != nil {
 		return nil, err
@@ -73,6 +74,7 @@ func newChecker(config Config) (*checker, error) {
 	if c.job, err = config.topology(); err != nil {
 		return nil, err
 	}
+
 	// The training container mounts this file, so it must exist even if the dns check passes or is skipped.
 	return c, c.writeHostsFile("")
 }
@@ -84,14 +86,18 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 	if err != nil {
 		return report.Report{}, err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	if c.job.pods > minFailedPartners {
 		c.serveProbes(ctx)
 	}
+
 	var results []report.Check
 	for len(results) < len(allChecks) {
-		result := c.runCheck(ctx, allChecks[len(results)], report.New(results).Outcome.WorseThan(report.Warning))
+		earlierFailure := report.New(results).Outcome.WorseThan(report.Warning)
+		result := c.runCheck(ctx, allChecks[len(results)], earlierFailure)
 		if result.Reason == reasonPeerLost {
 			// Losing a peer is not a failed check. Wait until this pod is stopped too, or until the peer connects again.
 			c.Logf("%s: lost connection to a peer pod, waiting for it to reconnect", result.Name)
@@ -101,13 +107,20 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 		}
 		results = append(results, result)
 	}
+
 	r := report.New(results)
 	if ctx.Err() != nil {
-		r.ExitCode, r.Outcome, r.Scope, r.Hint = report.ExitSignal, report.Skipped, "", ""
-		r.Reason, r.Message = report.ReasonTerminated, "preflight was terminated by a signal"
+		r.ExitCode = report.ExitSignal
+		r.Outcome = report.Skipped
+		r.Scope = ""
+		r.Hint = ""
+		r.Reason = report.ReasonTerminated
+		r.Message = "preflight was terminated by a signal"
 		r.FaultyIndexes = nil
 	}
-	r.Index, r.NumNodes = &c.job.index, c.job.pods
+
+	r.Index = &c.job.index
+	r.NumNodes = c.job.pods
 	return r, nil
 }
 
@@ -127,6 +140,7 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	if earlierFailure {
 		check.retries = 0
 	}
+
 	c.searched = false
 	start := time.Now()
 	res, previous, runs := c.runWithRetries(ctx, check)
@@ -143,7 +157,9 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 			fmt.Sprintf("passed on run %d; previous error: %s", entry.Runs, previous.Message), previous.Hint)
 		res.Metrics = metrics
 	case notVerified && isListed(c.Require):
-		res.Status, res.Outcome, res.Scope = report.StatusError, report.Fatal, report.ScopeJob
+		res.Status = report.StatusError
+		res.Outcome = report.Fatal
+		res.Scope = report.ScopeJob
 		res.Message = "required check did not run (--require): " + res.Message
 	case res.Outcome == report.Retryable && earlierFailure:
 		res.Outcome = report.Warning // The check was not retried, so the earlier failure determines the exit code.
@@ -153,9 +169,11 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 			res.Message += fmt.Sprintf(" (failed %d times)", entry.Runs)
 		}
 	}
+
 	if res.Outcome.WorseThan(report.Warning) && isListed(c.WarnOnly) {
 		res.Outcome = report.Warning
 	}
+
 	entry.Result = res
 	return entry
 }
@@ -166,14 +184,19 @@ func (c *checker) runWithRetries(ctx context.Context, check check) (last, previo
 	var waited time.Duration
 	for delay := c.RetryDelay; ctx.Err() == nil; delay *= 2 {
 		runs++
-		previous, last = last, check.run(c, ctx)
-		if last.Outcome != report.Retryable || runs > check.retries || waited >= c.Timeout || ctx.Err() != nil {
+		previous = last
+		last = check.run(c, ctx)
+
+		exhausted := runs > check.retries || waited >= c.Timeout
+		if last.Outcome != report.Retryable || exhausted || ctx.Err() != nil {
 			break
 		}
+
 		c.Logf("%s: warning: run %d failed, retrying in %s: %s", check.name, runs, delay, last.Message)
 		sleep(ctx, delay)
 		waited += delay
 	}
+
 	return last, previous, runs
 }
 
@@ -200,7 +223,14 @@ func skip(reason, message string) report.Result {
 }
 
 func warn(scope report.Scope, reason, message, hint string) report.Result {
-	return report.Result{Status: report.StatusWarn, Outcome: report.Warning, Scope: scope, Reason: reason, Message: message, Hint: hint}
+	return report.Result{
+		Status:  report.StatusWarn,
+		Outcome: report.Warning,
+		Scope:   scope,
+		Reason:  reason,
+		Message: message,
+		Hint:    hint,
+	}
 }
 
 func fail(outcome report.Outcome, scope report.Scope, reason, message, hint string) report.Result {

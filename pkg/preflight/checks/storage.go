@@ -34,6 +34,7 @@ func parseStoragePaths(mounts, entries []string) ([]storagePath, error) {
 	for _, mount := range mounts {
 		paths = append(paths, storagePath{path: filepath.Clean(mount), readOnly: true})
 	}
+
 	for _, entry := range entries {
 		parts := strings.Split(entry, ":")
 		p := storagePath{
@@ -41,11 +42,16 @@ func parseStoragePaths(mounts, entries []string) ([]storagePath, error) {
 			readOnly: slices.Contains(parts[1:], "ro"),
 			optional: slices.Contains(parts[1:], "optional"),
 		}
-		if parts[0] == "" || slices.ContainsFunc(parts[1:], func(option string) bool { return option != "ro" && option != "optional" }) {
+
+		hasUnknownOption := slices.ContainsFunc(parts[1:], func(option string) bool { return option != "ro" && option != "optional" })
+		if parts[0] == "" || hasUnknownOption {
 			return nil, fmt.Errorf("invalid entry %q in --storage-paths: must be PATH[:ro][:optional]", entry)
 		}
-		paths = append(slices.DeleteFunc(paths, func(earlier storagePath) bool { return earlier.path == p.path }), p)
+
+		paths = slices.DeleteFunc(paths, func(earlier storagePath) bool { return earlier.path == p.path })
+		paths = append(paths, p)
 	}
+
 	return paths, nil
 }
 
@@ -54,6 +60,7 @@ func (c *checker) storage(ctx context.Context) report.Result {
 	if len(c.paths) == 0 {
 		return skip("NoPaths", "the container has no volumes to check")
 	}
+
 	results := make([]report.Result, len(c.paths))
 	var wg sync.WaitGroup
 	for i, p := range c.paths {
@@ -67,12 +74,14 @@ func (c *checker) storage(ctx context.Context) report.Result {
 			case <-time.After(c.Timeout):
 				results[i] = fail(report.Fatal, report.ScopeCluster, "StorageTimeout", p.path+": I/O timed out", hintFileServer)
 			}
+
 			if res := results[i]; res.Status == report.StatusFail && p.optional {
 				results[i] = warn(res.Scope, res.Reason, "continuing without optional path "+res.Message, res.Hint)
 			}
 		})
 	}
 	wg.Wait()
+
 	worst := results[0]
 	for _, res := range results[1:] {
 		if res.Outcome.WorseThan(worst.Outcome) {
@@ -81,6 +90,7 @@ func (c *checker) storage(ctx context.Context) report.Result {
 			worst.Message += "; " + res.Message
 		}
 	}
+
 	return worst
 }
 
@@ -94,29 +104,39 @@ func (p storagePath) probe() report.Result {
 	case info.Mode()&(os.ModeSocket|os.ModeDevice) != 0:
 		verified = "exists"
 	case p.readOnly:
-		verified, err = "is readable", probeRead(p.path, info.IsDir())
+		verified = "is readable"
+		err = probeRead(p.path, info.IsDir())
 	case !info.IsDir():
-		verified, err = "has write permission", unix.Access(p.path, unix.W_OK)
+		verified = "has write permission"
+		err = unix.Access(p.path, unix.W_OK)
 	default:
 		verified, err = probeWrite(p.path)
 	}
+
 	if err == nil {
 		return pass(p.path + " " + verified)
 	}
+
 	res := fail(report.Fatal, report.ScopeJob, "", p.path+": "+err.Error(), "")
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		res.Reason, res.Hint = "StorageMissing", "mount a volume at this path"
+		res.Reason = "StorageMissing"
+		res.Hint = "mount a volume at this path"
 	case errors.Is(err, syscall.EROFS):
-		res.Reason, res.Hint = "StorageReadOnly", "make the volume writable, or remove the path from PREFLIGHT_STORAGE_PATHS"
+		res.Reason = "StorageReadOnly"
+		res.Hint = "make the volume writable, or remove the path from PREFLIGHT_STORAGE_PATHS"
 	case errors.Is(err, os.ErrPermission):
 		res.Reason = "StoragePermissionDenied"
 		res.Hint = "set fsGroup or runAsUser, or change the permissions of the path"
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
-		res.Reason, res.Hint = "StorageFull", "free up space, or increase the volume's size or quota"
+		res.Reason = "StorageFull"
+		res.Hint = "free up space, or increase the volume's size or quota"
 	default:
-		res.Reason, res.Hint, res.Scope = "StorageFailed", hintFileServer, report.ScopeCluster
+		res.Reason = "StorageFailed"
+		res.Hint = hintFileServer
+		res.Scope = report.ScopeCluster
 	}
+
 	return res
 }
 
@@ -132,11 +152,13 @@ func probeRead(path string, isDir bool) error {
 		return err
 	}
 	defer f.Close()
+
 	if isDir {
 		if _, err := f.Readdirnames(1); !errors.Is(err, io.EOF) {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -159,6 +181,7 @@ func probeWrite(dir string) (string, error) {
 	if err := f.Sync(); err != nil {
 		return "", err
 	}
+
 	read := make([]byte, len(data))
 	if _, err := f.ReadAt(read, 0); err != nil {
 		return "", err
@@ -166,6 +189,7 @@ func probeWrite(dir string) (string, error) {
 	if !bytes.Equal(read, data) {
 		return "", errors.New("data read from the test file does not match the data written")
 	}
+
 	return "is writable", nil
 }
 
@@ -174,6 +198,7 @@ func probeWriteAccess(dir string) error {
 	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
 		return err
 	}
+
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return err
@@ -181,5 +206,6 @@ func probeWriteAccess(dir string) error {
 	if reportsSize := fs.Blocks > 0; reportsSize && fs.Bavail == 0 {
 		return syscall.ENOSPC
 	}
+
 	return nil
 }

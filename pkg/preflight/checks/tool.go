@@ -21,7 +21,8 @@ const (
 
 // toolResult is the result of an external command.
 type toolResult struct {
-	stdout, stderr string
+	stdout string
+	stderr string
 	// exitCode is -1 if the command did not exit normally.
 	exitCode int
 	// timedOut is true if the command was terminated because the timeout expired or the context was canceled.
@@ -38,9 +39,11 @@ func (r toolResult) lastLine() string {
 			return strings.TrimSpace(text[strings.LastIndex(text, "\n")+1:])
 		}
 	}
+
 	if r.err != nil {
 		return r.err.Error()
 	}
+
 	return "no output"
 }
 
@@ -70,17 +73,23 @@ func (c *checker) runToolUntilDone(ctx context.Context, environ []string, comman
 	if path == "" {
 		return toolResult{exitCode: -1, err: &exec.Error{Name: command, Err: exec.ErrNotFound}}
 	}
+
 	var stdout, stderr boundedBuffer
 	cmd := exec.Command(path, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = environ, &stdout, &stderr
+	cmd.Env = environ
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = killGracePeriod // A child process may keep the pipes open.
+
 	if err := cmd.Start(); err != nil {
 		return toolResult{exitCode: -1, err: fmt.Errorf("failed to start %s: %w", command, err)}
 	}
+
 	// Errors are ignored, because the process group may already have exited.
 	signal := func(s syscall.Signal) { _ = syscall.Kill(-cmd.Process.Pid, s) }
 	defer signal(syscall.SIGKILL)
+
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
 
@@ -89,14 +98,17 @@ func (c *checker) runToolUntilDone(ctx context.Context, environ []string, comman
 	case result.err = <-exited:
 		result.exitCode = cmd.ProcessState.ExitCode()
 	case <-ctx.Done():
-		result.timedOut, result.err = true, fmt.Errorf("%s did not finish within %s", command, c.Timeout)
+		result.timedOut = true
+		result.err = fmt.Errorf("%s did not finish within %s", command, c.Timeout)
 		signal(syscall.SIGTERM)
 		select {
 		case <-exited: //nolint:errcheck // The timeout is reported instead.
 		case <-time.After(killGracePeriod):
 		}
 	}
-	result.stdout, result.stderr = stdout.String(), stderr.String()
+
+	result.stdout = stdout.String()
+	result.stderr = stderr.String()
 	return result
 }
 

@@ -47,17 +47,21 @@ var torchCUDAVersionRE = regexp.MustCompile(`(?m)^cuda[^=]*=\s*['"]([0-9.]+)['"]
 
 // findTorch locates PyTorch without importing it, because the import takes several seconds.
 func (c *checker) findTorch(ctx context.Context) torchInstallation {
-	if c.torch == nil {
-		c.torch = &torchInstallation{}
-		for _, python := range []string{"python3", "python"} {
-			result := c.runTool(ctx, c.Environ, python, "-c", "import importlib.util as u; print(u.find_spec('torch').origin)")
-			lines := strings.Split(strings.TrimSpace(result.stdout), "\n")
-			if version, err := os.ReadFile(filepath.Join(filepath.Dir(lines[len(lines)-1]), "version.py")); result.exitCode == 0 && err == nil {
-				c.torch = &torchInstallation{python: python, cuda: firstMatch(torchCUDAVersionRE, string(version))}
-				break
-			}
+	if c.torch != nil {
+		return *c.torch
+	}
+
+	c.torch = &torchInstallation{}
+	for _, python := range []string{"python3", "python"} {
+		result := c.runTool(ctx, c.Environ, python, "-c", "import importlib.util as u; print(u.find_spec('torch').origin)")
+		lines := strings.Split(strings.TrimSpace(result.stdout), "\n")
+		version, err := os.ReadFile(filepath.Join(filepath.Dir(lines[len(lines)-1]), "version.py"))
+		if result.exitCode == 0 && err == nil {
+			c.torch = &torchInstallation{python: python, cuda: firstMatch(torchCUDAVersionRE, string(version))}
+			break
 		}
 	}
+
 	return *c.torch
 }
 
@@ -68,6 +72,7 @@ func (c *checker) nccl(ctx context.Context) report.Result {
 		if c.MinBusBandwidth > 0 {
 			size = bandwidthBufferBytes
 		}
+
 		result, res := c.allReduce(ctx, t, "AllReduce", []string{c.torch.python},
 			"--bytes", strconv.Itoa(size), "--host", t.host, "--port", strconv.Itoa(c.job.port+torchPortOffset),
 			"--pods", strconv.Itoa(t.size), "--pod", strconv.Itoa(t.index))
@@ -75,14 +80,17 @@ func (c *checker) nccl(ctx context.Context) report.Result {
 		if res.Status != report.StatusPass || result.Processes == 1 {
 			return res
 		}
+
 		bandwidth := busBandwidth(size, result.Processes, result.Seconds)
 		metrics := report.Metrics{BusBandwidthGBps: bandwidth, AllReduceBytes: size}
 		res.Message += ", " + metrics.String()
+
 		if bandwidth < c.MinBusBandwidth {
 			res = fail(report.Retryable, report.ScopeUnknown, "AllReduceSlow",
 				fmt.Sprintf("bus bandwidth %.3g GB/s is below the minimum of %g GB/s", bandwidth, c.MinBusBandwidth),
 				"set NCCL_DEBUG=INFO to see which transport NCCL uses, and check the NVLinks and network adapters")
 		}
+
 		res.Metrics = metrics
 		return res
 	})
@@ -100,14 +108,17 @@ func (c *checker) torchrun(ctx context.Context) report.Result {
 		if c.lookPath("torchrun") == "" {
 			command = []string{c.torch.python, "-m", "torch.distributed.run"}
 		}
-		processes := cmp.Or(c.Getenv("PET_NPROC_PER_NODE"), "1")
+
+		processes := c.getenvOr("PET_NPROC_PER_NODE", "1")
 		if n, err := strconv.Atoi(processes); err == nil {
 			processes = strconv.Itoa(min(n, maxTorchrunProcesses))
 		}
+
 		// PyTorch 1 accepts these flags only with underscores.
 		command = append(command, "--nnodes", strconv.Itoa(t.size), "--node_rank", strconv.Itoa(t.index),
 			"--nproc_per_node", processes, "--master_addr", t.host, "--master_port", strconv.Itoa(c.job.port+torchPortOffset))
 		_, res := c.allReduce(ctx, t, "Torchrun", command, "--bytes", strconv.Itoa(defaultBufferBytes))
+
 		return res
 	})
 }
@@ -129,7 +140,9 @@ func (c *checker) allReduce(
 	if err != nil {
 		dir, err = os.MkdirTemp("/dev/shm", "preflight-") // The root file system may be read-only.
 	}
-	script, resultFile := filepath.Join(dir, "allreduce.py"), filepath.Join(dir, "result.json")
+
+	script := filepath.Join(dir, "allreduce.py")
+	resultFile := filepath.Join(dir, "result.json")
 	if err == nil {
 		defer os.RemoveAll(dir)
 		err = os.WriteFile(script, allReduceScript, 0o600)
@@ -146,18 +159,24 @@ func (c *checker) allReduce(
 	case c.GPUCount > 0 && c.torch.cuda != "": // Do not fall back to gloo if PyTorch cannot use the requested GPUs.
 		backend = "nccl"
 	}
+
 	// Prevent torchrun from reading the training rendezvous settings from the PET_* environment variables.
 	environ := slices.DeleteFunc(slices.Clone(c.Environ), func(entry string) bool { return strings.HasPrefix(entry, "PET_") })
 	environ = append(environ, c.visibleDevicesEnv()...)
 	args = slices.Concat(launcher[1:], []string{script, "--backend", backend, "--result", resultFile}, args)
+
 	runCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	go func() { cancel(c.waitForTimeout(runCtx, resultFile+".started")) }()
 	cmdResult := c.runToolUntilDone(runCtx, append(environ, "TMPDIR="+dir), launcher[0], args...)
-	if data, err := os.ReadFile(resultFile); cmdResult.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {
+
+	data, err := os.ReadFile(resultFile)
+	if cmdResult.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {
 		return result, pass(fmt.Sprintf("all-reduce over %s succeeded with %d processes in %d pods",
 			result.Backend, result.Processes, t.size))
 	}
+
 	output := cmdResult.stdout + cmdResult.stderr
 	c.Logf("%s output:\n%s", launcher[0], output[max(len(output)-16<<10, 0):])
 	if cmdResult.timedOut && errors.Is(context.Cause(runCtx), errNotStarted) {
@@ -165,7 +184,9 @@ func (c *checker) allReduce(
 			fmt.Sprintf("%s did not start the all-reduce within %s", launcher[0], c.Timeout),
 			"increase --timeout if the node is overloaded or reads the image slowly, and check the network between the nodes")
 	}
-	return result, classifyTorchError(reasonPrefix, cmdResult, ctx.Err() != nil)
+
+	aborted := ctx.Err() != nil
+	return result, classifyTorchError(reasonPrefix, cmdResult, aborted)
 }
 
 var errNotStarted = errors.New("the all-reduce has not started")
@@ -181,6 +202,7 @@ func (c *checker) waitForTimeout(ctx context.Context, startedFile string) error 
 			return errNotStarted
 		}
 	}
+
 	sleep(ctx, c.Timeout)
 	return context.DeadlineExceeded
 }
@@ -194,24 +216,27 @@ var torchErrors = []struct {
 	result  report.Result
 }{
 	{
-		regexp.MustCompile(`uncorrectable (ECC|NVLink) error`),
-		fail(report.Reschedule, report.ScopeNode, "GPUHardwareError", "", hintCordon),
+		pattern: regexp.MustCompile(`uncorrectable (ECC|NVLink) error`),
+		result:  fail(report.Reschedule, report.ScopeNode, "GPUHardwareError", "", hintCordon),
 	},
 	{
-		regexp.MustCompile(`driver on your system is too old|driver version is insufficient|forward compatibility was attempted`),
-		fail(report.Fatal, report.ScopeJob, reasonDriverTooOld, "", hintDriverTooOld),
+		pattern: regexp.MustCompile(`driver on your system is too old|driver version is insufficient|forward compatibility was attempted`),
+		result:  fail(report.Fatal, report.ScopeJob, reasonDriverTooOld, "", hintDriverTooOld),
 	},
 	{
-		regexp.MustCompile(`not compiled with CUDA|Found no NVIDIA driver|No CUDA GPUs are available|doesn't have NCCL built in`),
-		fail(report.Fatal, report.ScopeJob, "NCCLUnavailable", "", "request GPUs and use a CUDA build of PyTorch, or set --backend=gloo"),
+		pattern: regexp.MustCompile(`not compiled with CUDA|Found no NVIDIA driver|No CUDA GPUs are available|doesn't have NCCL built in`),
+		result: fail(report.Fatal, report.ScopeJob, "NCCLUnavailable", "",
+			"request GPUs and use a CUDA build of PyTorch, or set --backend=gloo"),
 	},
 	{
-		regexp.MustCompile(`no kernel image is available|Unsupported nproc_per_node`),
-		fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "", "check numProcPerNode and that the image supports this GPU model"),
+		pattern: regexp.MustCompile(`no kernel image is available|Unsupported nproc_per_node`),
+		result: fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "",
+			"check numProcPerNode and that the image supports this GPU model"),
 	},
 	{
-		regexp.MustCompile(`Duplicate GPU detected`),
-		warn(report.ScopeJob, "GPUShared", "", "NCCL does not support pods that share a time-sliced GPU; use the gloo backend"),
+		pattern: regexp.MustCompile(`Duplicate GPU detected`),
+		result: warn(report.ScopeJob, "GPUShared", "",
+			"NCCL does not support pods that share a time-sliced GPU; use the gloo backend"),
 	},
 }
 
@@ -228,23 +253,32 @@ var (
 func classifyTorchError(reasonPrefix string, cmdResult toolResult, aborted bool) report.Result {
 	// The first exception is the root cause. Subsequent exceptions are raised by the launcher.
 	exception := firstMatch(pythonExceptionRE, cmdResult.stderr)
-	message := textutil.Truncate(cmp.Or(exception, firstMatch(workerExitRE, cmdResult.stderr), cmdResult.lastLine()), 1024)
+	workerExit := firstMatch(workerExitRE, cmdResult.stderr)
+	lastLine := cmdResult.lastLine()
+	message := textutil.Truncate(cmp.Or(exception, workerExit, lastLine), 1024)
+
+	// NCCL prints error details after the exception. Ignore earlier output, which may contain unrelated warnings.
+	_, rest, _ := strings.Cut(cmdResult.stderr, exception)
 	for _, known := range torchErrors {
-		// NCCL prints error details after the exception. Ignore earlier output, which may contain unrelated warnings.
-		if _, rest, _ := strings.Cut(cmdResult.stderr, exception); exception != "" && known.pattern.MatchString(exception+rest) {
+		if exception != "" && known.pattern.MatchString(exception+rest) {
 			res := known.result
 			res.Message = message
 			return res
 		}
 	}
+
 	res := fail(report.Retryable, report.ScopeUnknown, reasonPrefix+"Failed", message, hintNetwork)
+	abortedWhileWaiting := cmdResult.timedOut && exception == ""
+
 	switch {
 	case importErrorRE.MatchString(exception):
 		return fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", message, "fix the PyTorch installation in the image")
 	case cmdResult.timedOut && !aborted:
-		res.Reason, res.Message = reasonPrefix+"Timeout", cmdResult.err.Error()
-	case peerErrorRE.MatchString(exception) || cmdResult.timedOut && exception == "":
+		res.Reason = reasonPrefix + "Timeout"
+		res.Message = cmdResult.err.Error()
+	case peerErrorRE.MatchString(exception) || abortedWhileWaiting:
 		res.Scope = report.ScopePeer
 	}
+
 	return res
 }

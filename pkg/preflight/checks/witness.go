@@ -37,7 +37,8 @@ type probeResponse struct {
 
 // unreachableError indicates that a majority of the pods cannot reach a pod.
 type unreachableError struct {
-	index, witnesses int
+	index     int
+	witnesses int
 }
 
 func (e *unreachableError) Error() string {
@@ -52,19 +53,24 @@ func (c *checker) serveProbes(ctx context.Context) {
 		return
 	}
 	context.AfterFunc(ctx, func() { listener.Close() })
+
 	respond := func(conn net.Conn) {
 		defer conn.Close()
 		defer time.AfterFunc(2*requestTimeout, func() { conn.Close() }).Stop()
+
 		var request probeRequest
 		err := json.NewDecoder(io.LimitReader(conn, maxConnectionBytes)).Decode(&request)
 		if err != nil || request.UID != c.TrainJobUID {
 			return
 		}
+
 		unreachable := c.isUnreachable(ctx, c.job.hostname(request.Index))
 		if ctx.Err() == nil {
-			_ = json.NewEncoder(conn).Encode(probeResponse{Unreachable: unreachable, Node: c.Node}) // The client handles a missing response.
+			response := probeResponse{Unreachable: unreachable, Node: c.Node}
+			_ = json.NewEncoder(conn).Encode(response) // The client handles a missing response.
 		}
 	}
+
 	go func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 			go respond(conn)
@@ -81,9 +87,11 @@ func (c *checker) probe(ctx context.Context, host string, index int) (probeRespo
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	if err := json.NewEncoder(conn).Encode(probeRequest{UID: c.TrainJobUID, Index: index}); err != nil {
 		return response, err
 	}
+
 	err = json.NewDecoder(io.LimitReader(conn, maxConnectionBytes)).Decode(&response)
 	return response, err
 }
@@ -94,11 +102,14 @@ func (c *checker) isUnreachable(ctx context.Context, host string) bool {
 	if host == "" {
 		return false
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
 	_, err := c.probe(ctx, host, noIndex)
 	_, lookupFailed := errors.AsType[*net.DNSError](err)
 	rejected := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
+
 	return err != nil && !lookupFailed && !rejected
 }
 
@@ -111,6 +122,7 @@ func (c *checker) watchNextPod(ctx context.Context) error {
 		unreachable := c.isUnreachable(ctx, c.job.hostname(next))
 		switch {
 		case ctx.Err() != nil:
+			return nil
 		case !unreachable:
 			c.nextUnreachableSince = time.Time{}
 		case c.nextUnreachableSince.IsZero():
@@ -121,6 +133,7 @@ func (c *checker) watchNextPod(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -129,10 +142,12 @@ func (c *checker) watchNextPod(ctx context.Context) error {
 func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 	probeCtx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
 	defer cancel()
+
 	others := c.job.pods - 2
 	asked := min(others, maxWitnesses)
 	responses := make(chan probeResponse, asked)
 	var wg sync.WaitGroup
+
 	for i := range asked {
 		// Spread the witnesses, because adjacent pods often share a switch.
 		witness := (index + 1 + i*others/asked) % c.job.pods
@@ -142,6 +157,7 @@ func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 			}
 		})
 	}
+
 	wg.Wait()
 	close(responses)
 
@@ -152,13 +168,17 @@ func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 		}
 		nodes = append(nodes, response.Node)
 	}
+
 	witnesses := len(nodes)
 	if involved := asked + 2; witnesses*2 <= involved {
 		return nil
 	}
+
 	// Pods on one node reach each other even if that node is cut off. It is not if the pod still accepts connections.
-	if isOneNode(nodes) && c.probePort(ctx, net.JoinHostPort(c.job.hostname(index), strconv.Itoa(c.job.port+probePortOffset))) != nil {
+	address := net.JoinHostPort(c.job.hostname(index), strconv.Itoa(c.job.port+probePortOffset))
+	if isOneNode(nodes) && c.probePort(ctx, address) != nil {
 		return nil
 	}
+
 	return &unreachableError{index: index, witnesses: witnesses}
 }

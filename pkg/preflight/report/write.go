@@ -20,20 +20,24 @@ func New(checks []Check) Report {
 			worst = check
 		}
 	}
+
 	var message []string
 	if worst.Outcome.WorseThan(Pass) {
 		message = append(message, worst.Name+": "+worst.Message)
 	} else if passed := names[StatusPass]; len(passed) > 0 {
 		message = append(message, "passed: "+strings.Join(passed, ", "))
 	}
+
 	for _, check := range checks {
 		if metrics := check.Metrics.String(); metrics != "" && !worst.Outcome.WorseThan(Warning) {
 			message = append(message, metrics)
 		}
 	}
+
 	if skipped := names[StatusSkipped]; len(skipped) > 0 && !worst.Outcome.WorseThan(Warning) {
 		message = append(message, "skipped: "+strings.Join(skipped, ", "))
 	}
+
 	return Report{
 		APIVersion:    APIVersion,
 		Kind:          Kind,
@@ -55,15 +59,19 @@ func (r Report) Compact(limit int) ([]byte, error) {
 	r.Checks = slices.Clone(r.Checks)
 	for i := range r.Checks {
 		check := &r.Checks[i]
-		check.Message, check.Hint, check.DurationMS = "", "", 0
+		check.Message = ""
+		check.Hint = ""
+		check.DurationMS = 0
 		check.FaultyIndexes = nil
 	}
+
 	for size := limit; size > len("..."); size = size * 3 / 4 {
 		r.Message = textutil.Truncate(r.Message, size)
 		if data, err := json.Marshal(r); err != nil || len(data) <= limit {
 			return data, err
 		}
 	}
+
 	return nil, fmt.Errorf("report exceeds the limit of %d bytes", limit)
 }
 
@@ -93,17 +101,20 @@ func (r Report) Text() string {
 	if r.Index != nil {
 		fmt.Fprintf(&out, ", pod %d of %d", *r.Index, r.NumNodes)
 	}
+
 	out.WriteString("\n")
 	for _, check := range r.Checks {
 		message := check.Message
 		if check.Status != StatusPass {
 			message = check.Reason + ": " + message
 		}
-		fmt.Fprintf(&out, "  %-7s  %-8s  %5.1fs  %s\n", strings.ToUpper(string(check.Status)), check.Name, float64(check.DurationMS)/1000, message)
+		fmt.Fprintf(&out, "  %-7s  %-8s  %5.1fs  %s\n",
+			strings.ToUpper(string(check.Status)), check.Name, float64(check.DurationMS)/1000, message)
 		if check.Hint != "" {
 			fmt.Fprintf(&out, "%29shint: %s\n", "", check.Hint)
 		}
 	}
+
 	fmt.Fprintf(&out, "%s after %.1fs (exit code %d): %s\n", r.Outcome, float64(r.DurationMS)/1000, r.ExitCode, r.Message)
 	return out.String()
 }
