@@ -22,6 +22,7 @@ var version = "v0.0.0"
 func Main(args, environ []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+
 	root := &cobra.Command{
 		Use:               "preflight",
 		Short:             "Check a training pod's GPUs, network and storage before training starts",
@@ -33,6 +34,7 @@ func Main(args, environ []string, stdout, stderr io.Writer) int {
 			return errors.Join(cmd.Help(), errors.New("a subcommand is required"))
 		},
 	}
+
 	exitCode := report.ExitPass
 	root.AddCommand(runCommand(environ, &exitCode), installCommand(), &cobra.Command{
 		Use:     "version",
@@ -41,13 +43,16 @@ func Main(args, environ []string, stdout, stderr io.Writer) int {
 		Args:    cobra.NoArgs,
 		Run:     func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "preflight version "+version) },
 	})
+
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
+
 	if err := root.ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(stderr, "preflight:", err)
 		return report.ExitStop
 	}
+
 	return exitCode
 }
 
@@ -61,25 +66,31 @@ func installCommand() *cobra.Command {
   preflight install --dest=/install`,
 		Args: cobra.NoArgs,
 	}
+
 	cmd.Flags().StringVar(&dir, "dest", "", "The directory to copy the binary to. The directory must exist. Required.")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if dir == "" {
 			return errors.New("--dest is required")
 		}
+
 		self, err := os.Executable()
 		if err != nil {
 			return err
 		}
+
 		data, err := os.ReadFile(self)
 		if err != nil {
 			return err
 		}
+
 		target := filepath.Join(dir, "preflight")
 		if err := os.WriteFile(target, data, 0o755); err != nil {
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), "installed", target)
+
 		return os.Chmod(target, 0o755) // Override the umask, because the training container may run as any user.
 	}
+
 	return cmd
 }

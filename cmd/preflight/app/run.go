@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -88,12 +87,17 @@ func (o *options) applyEnvironment(flags *pflag.FlagSet) error {
 	flags.VisitAll(func(f *pflag.Flag) {
 		name := envVar(f.Name)
 		known[name] = true
-		if value := o.Getenv(name); value != "" && !f.Changed {
-			if err := f.Value.Set(value); err != nil {
-				invalid = cmp.Or(invalid, fmt.Errorf("invalid %s %q: must be a valid %s", name, value, f.Value.Type()))
-			}
+
+		value := o.Getenv(name)
+		if value == "" || f.Changed {
+			return
+		}
+
+		if err := f.Value.Set(value); err != nil && invalid == nil {
+			invalid = fmt.Errorf("invalid %s %q: must be a valid %s", name, value, f.Value.Type())
 		}
 	})
+
 	for _, entry := range o.Environ {
 		name, _, _ := strings.Cut(entry, "=")
 		// Ignore the service link variables that the kubelet injects for any Service whose name starts with "preflight".
@@ -102,6 +106,7 @@ func (o *options) applyEnvironment(flags *pflag.FlagSet) error {
 			o.Logf("ignoring unknown environment variable %s", name)
 		}
 	}
+
 	return invalid
 }
 
@@ -126,6 +131,7 @@ Exit codes:
   preflight run --warn-only=all --report-file=/dev/stdout`,
 		Args: cobra.NoArgs,
 	}
+
 	o := &options{Config: checks.Config{Environ: environ, Root: "/", RetryDelay: time.Second}}
 	o.Hostname, _ = os.Hostname() // The dns check tolerates an empty hostname.
 	o.addFlags(cmd.Flags())
@@ -134,23 +140,40 @@ Exit codes:
 	run := func(cmd *cobra.Command, err error) {
 		start := time.Now()
 		o.Logf = log.New(cmd.ErrOrStderr(), "", log.LstdFlags|log.LUTC).Printf
+
+		envErr := o.applyEnvironment(cmd.Flags())
+		if err == nil {
+			err = envErr
+		}
+
 		var r report.Report
-		if err = cmp.Or(err, o.applyEnvironment(cmd.Flags())); err == nil {
+		if err == nil {
 			r, err = checks.Run(cmd.Context(), o.Config)
 		}
 		if err != nil {
 			r = report.New(nil)
-			r.ExitCode, r.Outcome, r.Scope = report.ExitStop, report.Fatal, report.ScopeJob
-			r.Reason, r.Message = report.ReasonInvalidConfig, err.Error()
+			r.ExitCode = report.ExitStop
+			r.Outcome = report.Fatal
+			r.Scope = report.ScopeJob
+			r.Reason = report.ReasonInvalidConfig
+			r.Message = err.Error()
 		}
-		r.Version, r.Node = version, o.Node
-		r.StartTime, r.DurationMS = start.UTC().Format(time.RFC3339), time.Since(start).Milliseconds()
+
+		r.Version = version
+		r.Node = o.Node
+		r.StartTime = start.UTC().Format(time.RFC3339)
+		r.DurationMS = time.Since(start).Milliseconds()
 		fmt.Fprint(cmd.ErrOrStderr(), r.Text())
-		if err := errors.Join(o.writeTerminationMessage(r), o.writeReportFile(r)); err != nil {
+
+		messageErr := o.writeTerminationMessage(r)
+		fileErr := o.writeReportFile(r)
+		if err := errors.Join(messageErr, fileErr); err != nil {
 			o.Logf("failed to write the report: %v", err)
 		}
+
 		*exitCode = r.ExitCode
 	}
+
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if errors.Is(err, pflag.ErrHelp) {
 			return err
@@ -158,6 +181,7 @@ Exit codes:
 		run(cmd, err)
 		return nil
 	})
+
 	cmd.Run = func(cmd *cobra.Command, _ []string) { run(cmd, nil) }
 	return cmd
 }
