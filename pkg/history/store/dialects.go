@@ -35,12 +35,18 @@ type dialect struct {
 
 var (
 	sqlite = dialect{
-		driver: "sqlite", goose: goose.DialectSQLite3, migrationsDir: "migrations/sqlite", substringPosition: "instr",
-		compact: "PRAGMA incremental_vacuum(2000)",
-		backup:  "VACUUM INTO $1",
+		driver:            "sqlite",
+		goose:             goose.DialectSQLite3,
+		migrationsDir:     "migrations/sqlite",
+		substringPosition: "instr",
+		compact:           "PRAGMA incremental_vacuum(2000)",
+		backup:            "VACUUM INTO $1",
 	}
 	postgreSQL = dialect{
-		driver: "pgx", goose: goose.DialectPostgres, migrationsDir: "migrations/postgres", substringPosition: "strpos",
+		driver:            "pgx",
+		goose:             goose.DialectPostgres,
+		migrationsDir:     "migrations/postgres",
+		substringPosition: "strpos",
 	}
 )
 
@@ -48,8 +54,11 @@ var (
 func isDataError(err error) bool {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		// The SQLSTATE classes are data exception, integrity constraint violation and program limit exceeded.
-		return slices.ContainsFunc([]string{"22", "23", "54"}, func(class string) bool { return strings.HasPrefix(e.Code, class) })
+		return slices.ContainsFunc([]string{"22", "23", "54"}, func(class string) bool {
+			return strings.HasPrefix(e.Code, class)
+		})
 	}
+
 	e, ok := errors.AsType[*sqlitedriver.Error](err)
 	// The low byte is the primary result code.
 	return ok && slices.Contains([]int{sqlitelib.SQLITE_TOOBIG, sqlitelib.SQLITE_CONSTRAINT, sqlitelib.SQLITE_MISMATCH}, e.Code()&0xff)
@@ -74,16 +83,19 @@ func open(database string) (d *dialect, writer, reader *sql.DB, err error) {
 		db.SetMaxOpenConns(2 * maxReaders)
 		return &postgreSQL, db, db, nil
 	}
+
 	if writer, err = openFile(database, "_auto_vacuum=INCREMENTAL&_journal_mode=WAL&_txlock=immediate"); err != nil {
 		return nil, nil, nil, err
 	}
 	writer.SetMaxOpenConns(1)
+
 	// Index scans exceed SQLite's page cache, so use memory-mapped I/O to avoid a system call for each page.
 	if reader, err = openFile(database, "_query_only=1&_pragma=mmap_size(2147418112)"); err != nil {
 		return nil, nil, nil, errors.Join(err, writer.Close())
 	}
 	reader.SetMaxOpenConns(maxReaders)
 	reader.SetMaxIdleConns(maxReaders)
+
 	return &sqlite, writer, reader, nil
 }
 
@@ -105,7 +117,12 @@ func (s *Store) migrate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	options := []goose.ProviderOption{goose.WithDisableGlobalRegistry(true), goose.WithTableName("migrations"), goose.WithLogger(goose.NopLogger())}
+
+	options := []goose.ProviderOption{
+		goose.WithDisableGlobalRegistry(true),
+		goose.WithTableName("migrations"),
+		goose.WithLogger(goose.NopLogger()),
+	}
 	if s.dialect == &postgreSQL {
 		locker, err := lock.NewPostgresSessionLocker(lock.WithLockTimeout(1, 300))
 		if err != nil {
@@ -113,6 +130,7 @@ func (s *Store) migrate(ctx context.Context) error {
 		}
 		options = append(options, goose.WithSessionLocker(locker))
 	}
+
 	provider, err := goose.NewProvider(s.dialect.goose, s.writer, migrations, options...)
 	if err != nil {
 		return err
@@ -120,5 +138,6 @@ func (s *Store) migrate(ctx context.Context) error {
 	if _, err := provider.Up(ctx); err != nil {
 		return fmt.Errorf("failed to migrate schema: %w", err)
 	}
+
 	return nil
 }

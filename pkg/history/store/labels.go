@@ -31,14 +31,17 @@ func (c *conditions) addLabelRequirement(d *dialect, r labels.Requirement) {
 	for _, value := range r.ValuesUnsorted() {
 		substrings = append(substrings, ","+r.Key()+"="+value+",")
 	}
+
 	if len(substrings) == 0 {
 		substrings = []any{"," + r.Key() + "="}
 	}
+
 	// LIKE ignores case in SQLite, and treats underscores as wildcards.
 	contains := d.substringPosition + "(labels, ?) > 0"
 	condition := "(" + strings.Join(slices.Repeat([]string{contains}, len(substrings)), " OR ") + ")"
 	if slices.Contains([]selection.Operator{selection.NotEquals, selection.NotIn, selection.DoesNotExist}, r.Operator()) {
 		condition = "NOT " + condition
 	}
+
 	c.add(condition, substrings...)
 }

@@ -1,8 +1,8 @@
 package store
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -22,11 +22,13 @@ func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
 	if err != nil {
 		return err
 	}
+
 	if slices.Contains(large, strconv.Itoa(int(kindProgressPoint))) {
 		if err := w.downsample(ctx, id); err != nil {
 			return err
 		}
 	}
+
 	if len(large) > 0 {
 		_, err := w.tx.ExecContext(ctx, `DELETE FROM parts WHERE job = $1 AND (kind, name) IN (SELECT kind, name FROM (
 		  SELECT kind, name, COUNT(*) OVER newer AS objects, SUM(length(data)) OVER newer AS bytes FROM parts WHERE job = $1
@@ -36,6 +38,7 @@ func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
 			return err
 		}
 	}
+
 	_, err = w.tx.ExecContext(ctx, updateSizeSQL+" WHERE id = $1", id)
 	return err
 }
@@ -48,6 +51,7 @@ func (w *rowWriter) downsample(ctx context.Context, id int64) error {
 		return err
 	}
 	defer rows.Close()
+
 	var names []string
 	var points []history.ProgressPoint
 	for rows.Next() {
@@ -61,17 +65,22 @@ func (w *rowWriter) downsample(ctx context.Context, id int64) error {
 		}
 		names = append(names, name)
 	}
-	if err := cmp.Or(rows.Err(), rows.Close()); err != nil {
+
+	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return err
 	}
+
 	kept := history.Downsample(points, min(history.MaxProgressPoints, len(points)/2))
 	for i, name := range names {
 		if kept.Has(i) {
 			continue
 		}
-		if _, err := w.tx.ExecContext(ctx, "DELETE FROM parts WHERE job = $1 AND kind = $2 AND name = $3", id, kindProgressPoint, name); err != nil {
+
+		_, err := w.tx.ExecContext(ctx, "DELETE FROM parts WHERE job = $1 AND kind = $2 AND name = $3", id, kindProgressPoint, name)
+		if err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,16 +35,24 @@ var sortOrders = map[history.SortKey]struct {
 // List returns one page of the TrainJobs that match q. It returns history.ErrInvalidCursor if q.Cursor is malformed.
 func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error) {
 	where := s.conditionsForQuery(&q)
-	limit := min(cmp.Or(max(q.Limit, 0), defaultLimit), maxLimit)
-	order := sortOrders[cmp.Or(q.Sort, history.SortByCreated)]
-	direction, after := "DESC", "<"
-	if q.Ascending {
-		direction, after = "ASC", ">"
+	limit := defaultLimit
+	if q.Limit > 0 {
+		limit = min(q.Limit, maxLimit)
 	}
+
+	order := sortOrders[cmp.Or(q.Sort, history.SortByCreated)]
+	direction := "DESC"
+	after := "<"
+	if q.Ascending {
+		direction = "ASC"
+		after = ">"
+	}
+
 	var key, id int64
 	if _, err := fmt.Sscanf(q.Cursor, "%d.%d", &key, &id); q.Cursor != "" && err != nil {
 		return history.Page{}, history.ErrInvalidCursor
 	}
+
 	index := order.column
 	if q.State != "" {
 		var n int
@@ -56,6 +65,7 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 			index = "state"
 		}
 	}
+
 	selectPage := func(value, index, condition string) string {
 		all := append(slices.Clone(where.all), condition)
 		if q.Cursor != "" {
@@ -64,31 +74,37 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 		return fmt.Sprintf("SELECT * FROM (SELECT %s, id, %s AS sort_key FROM %s WHERE %s ORDER BY sort_key %s, id %[5]s LIMIT %d) AS page",
 			summaryColumns, value, s.jobsTableWithIndex(index), strings.Join(all, " AND "), direction, limit+1)
 	}
+
 	query := selectPage(order.column, index, "TRUE")
 	if order.activeStates != "" {
 		current := fmt.Sprintf("%s + %d - counted_until / 1000000", order.column, q.Now.Unix())
 		query = selectPage(order.column, index, "state NOT IN "+order.activeStates) + " UNION ALL " +
 			selectPage(current, "state", "state IN "+order.activeStates)
 	}
+
 	rows, err := s.reader.QueryContext(ctx, fmt.Sprintf("%s ORDER BY sort_key %s, id %[2]s", query, direction), where.args...)
 	if err != nil {
 		return history.Page{}, wrapReadError(err)
 	}
 	defer rows.Close()
+
 	page := history.Page{Jobs: []history.Summary{}}
 	for rows.Next() {
 		if len(page.Jobs) == limit {
 			page.Next = fmt.Sprintf("%d.%d", key, id)
 			break
 		}
+
 		row, err := scanSummary(rows.Scan, &id, &key)
 		if err != nil {
 			return history.Page{}, err
 		}
+
 		row.AdvanceTo(q.Now)
 		page.Jobs = append(page.Jobs, row)
 	}
-	return page, wrapReadError(cmp.Or(rows.Err(), rows.Close()))
+
+	return page, wrapReadError(errors.Join(rows.Err(), rows.Close()))
 }
 
 // jobsTableWithIndex returns the FROM expression for the jobs table. For SQLite, it forces the use of the index on column.
@@ -104,6 +120,7 @@ func (s *Store) jobsTableWithIndex(column string) string {
 func (s *Store) CountByState(ctx context.Context, q history.Query) (map[trainer.TrainJobState]int, error) {
 	q.State = ""
 	where := s.conditionsForQuery(&q)
+
 	// One range scan per state is faster than GROUP BY.
 	var selects []string
 	values := make([]any, len(history.States))
@@ -112,13 +129,16 @@ func (s *Store) CountByState(ctx context.Context, q history.Query) (map[trainer.
 		selects = append(selects, "(SELECT COUNT(*) FROM "+s.jobsTableWithIndex("state")+" WHERE "+strings.Join(all, " AND ")+")")
 		values[i] = new(int)
 	}
+
 	if err := s.reader.QueryRowContext(ctx, "SELECT "+strings.Join(selects, ", "), where.args...).Scan(values...); err != nil {
 		return nil, wrapReadError(err)
 	}
+
 	counts := map[trainer.TrainJobState]int{}
 	for i, state := range history.States {
 		counts[state] = *values[i].(*int)
 	}
+
 	return counts, nil
 }
 
@@ -145,15 +165,18 @@ func (s *Store) conditionsForQuery(q *history.Query) *conditions {
 	if q.Runtime != "" {
 		c.add("runtime = ?", sanitize(q.Runtime))
 	}
+
 	for _, requirement := range q.Labels {
 		c.addLabelRequirement(s.dialect, requirement)
 	}
+
 	if !q.After.IsZero() {
 		c.add("created >= ?", timeToMicros(q.After))
 	}
 	if !q.Before.IsZero() {
 		c.add("created < ?", timeToMicros(q.Before))
 	}
+
 	if q.Namespaces != nil {
 		args := []any{""} // IN requires at least one value.
 		for _, namespace := range q.Namespaces {
@@ -161,11 +184,13 @@ func (s *Store) conditionsForQuery(q *history.Query) *conditions {
 		}
 		c.add("namespace IN (?"+strings.Repeat(", ?", len(q.Namespaces))+")", args...)
 	}
+
 	if text := strings.ToLower(q.Text); strings.Trim(text, "abcdefghijklmnopqrstuvwxyz0123456789-.") != "" {
 		c.add("1 = 0") // the text contains a character that is invalid in names
 	} else if text != "" {
 		c.add("name LIKE ?", "%"+sanitize(text)+"%")
 	}
+
 	if q.NamespaceUIDs != nil {
 		var uids []any
 		for _, uid := range q.NamespaceUIDs {
@@ -173,5 +198,6 @@ func (s *Store) conditionsForQuery(q *history.Query) *conditions {
 		}
 		c.add("namespace_uid IN (NULL"+strings.Repeat(", ?", len(uids))+")", uids...)
 	}
+
 	return c
 }

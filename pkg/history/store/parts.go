@@ -50,6 +50,7 @@ func encodeChange(c *history.Change) ([]objectRow, error) {
 		}
 		all = append(all, objectRow{kind: k, name: sanitize(name), version: version, time: timeToMicros(at), data: data})
 	}
+
 	object := func(k kind, o metav1.Object, at time.Time) { add(k, o.GetName(), parseResourceVersion(o), at, o) }
 	if c.Job != nil {
 		object(kindTrainJob, c.Job, c.Job.CreationTimestamp.Time)
@@ -60,32 +61,40 @@ func encodeChange(c *history.Change) ([]objectRow, error) {
 	if c.Snapshot != "" {
 		add(kindSnapshot, c.Digest, 0, time.Time{}, c.Snapshot)
 	}
+
 	for i := range c.Jobs {
 		// The Jobs of all attempts have the same names, so include the UID in the key.
 		j := &c.Jobs[i]
 		add(kindBatchJob, j.Name+"/"+string(j.UID), parseResourceVersion(j), j.CreationTimestamp.Time, j)
 	}
+
 	for i := range c.Pods {
 		object(kindPod, &c.Pods[i], c.Pods[i].CreationTimestamp.Time)
 	}
+
 	for i := range c.Events {
 		object(kindEvent, &c.Events[i], podinfo.EventTime(&c.Events[i]).Time)
 	}
+
 	// Timestamps have a resolution of one second, so use the TrainJob's resourceVersion to break ties.
 	jobVersion := int64(0)
 	if c.Job != nil {
 		jobVersion = parseResourceVersion(c.Job)
 	}
+
 	for _, t := range c.Transitions {
 		// The name breaks any remaining ties, so pad the attempt to sort it numerically.
 		add(kindTransition, fmt.Sprintf("%d/%010d/%s/%s", timeToMicros(t.Time), t.Attempt, t.State, t.Reason), jobVersion, t.Time, t)
 	}
+
 	for _, l := range c.Logs {
 		add(kindLog, fmt.Sprintf("%s/%s/%d", l.Pod, l.Container, l.RestartCount), 0, l.Time, l)
 	}
+
 	for _, p := range c.ProgressHistory {
 		add(kindProgressPoint, strconv.FormatInt(timeToMicros(p.Time), 10), 0, p.Time, p)
 	}
+
 	return all, firstErr
 }
 
@@ -112,6 +121,7 @@ func (p *objectRow) decodeInto(record *history.Record) error {
 	case kindProgressPoint:
 		return unmarshalAndAppend(&record.ProgressHistory, p.data)
 	}
+
 	return nil // ignore kinds that were written by a newer release
 }
 

@@ -22,9 +22,14 @@ func scanSummary(scan func(...any) error, extra ...any) (s history.Summary, err 
 	err = scan(append([]any{&s.UID, &s.NamespaceUID, &s.Namespace, &s.Name, &s.Runtime, &s.State, &s.Reason,
 		&s.Nodes, &s.Restarts, &s.Progress, &created, &started, &finished, &deleted, &s.DeletionReason,
 		&s.GPUs, &s.QueueSeconds, &s.RunSeconds, &lastUpdateTime, &s.Message, &labels}, extra...)...)
-	s.Created, s.Started, s.Finished = timeFromMicros(created), timeFromMicros(started), timeFromMicros(finished)
-	s.Deleted, s.LastUpdateTime = timeFromMicros(deleted), timeFromMicros(lastUpdateTime)
+
+	s.Created = timeFromMicros(created)
+	s.Started = timeFromMicros(started)
+	s.Finished = timeFromMicros(finished)
+	s.Deleted = timeFromMicros(deleted)
+	s.LastUpdateTime = timeFromMicros(lastUpdateTime)
 	s.Labels = decodeLabels(labels)
+
 	return s, wrapReadError(err)
 }
 
@@ -35,7 +40,8 @@ func (s *Store) Summary(ctx context.Context, uid types.UID) (history.Summary, er
 
 // Latest returns the newest TrainJob with the given namespace and name, or history.ErrNotFound.
 func (s *Store) Latest(ctx context.Context, namespace, name string) (history.Summary, error) {
-	return s.querySummary(ctx, "WHERE namespace = $1 AND name = $2 ORDER BY created DESC, id DESC LIMIT 1", sanitize(namespace), sanitize(name))
+	return s.querySummary(ctx, "WHERE namespace = $1 AND name = $2 ORDER BY created DESC, id DESC LIMIT 1",
+		sanitize(namespace), sanitize(name))
 }
 
 func (s *Store) querySummary(ctx context.Context, where string, args ...any) (history.Summary, error) {
@@ -58,12 +64,15 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 	if err != nil {
 		return nil, err
 	}
+
 	rows, err := s.reader.QueryContext(ctx,
-		"SELECT kind, name, data FROM parts WHERE job = (SELECT id FROM jobs WHERE uid = $1) ORDER BY kind, time, version, name", string(summary.UID))
+		"SELECT kind, name, data FROM parts WHERE job = (SELECT id FROM jobs WHERE uid = $1) ORDER BY kind, time, version, name",
+		string(summary.UID))
 	if err != nil {
 		return nil, wrapReadError(err)
 	}
 	defer rows.Close()
+
 	record := &history.Record{Summary: summary}
 	for rows.Next() {
 		var p objectRow
@@ -74,9 +83,11 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 			return nil, fmt.Errorf("failed to decode %q for TrainJob %s: %w", p.name, uid, err)
 		}
 	}
+
 	if rows.Err() == nil && record.Job == nil {
 		return nil, history.ErrNotFound // The record was purged between the two queries.
 	}
+
 	return record, wrapReadError(rows.Err())
 }
 

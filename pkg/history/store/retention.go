@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -30,8 +31,9 @@ type Retention struct {
 
 // namespaceUsage is the total size in bytes of the records in a namespace. A recreated namespace is tracked separately.
 type namespaceUsage struct {
-	namespace, namespaceUID string
-	bytes                   int64
+	namespace    string
+	namespaceUID string
+	bytes        int64
 }
 
 // batchSize is the number of records to delete per transaction, so that other writes can interleave.
@@ -48,42 +50,54 @@ func (s *Store) Purge(ctx context.Context, retention Retention, now time.Time) (
 			return deleted, err
 		}
 	}
+
 	usages, err := s.queryUsage(ctx)
 	if err != nil {
 		return deleted, err
 	}
-	limit, shrunk := retention.limitPerNamespace(usages), false
+
+	limit := retention.limitPerNamespace(usages)
+	shrunk := false
 	for _, u := range usages {
 		if u.bytes <= limit {
 			continue
 		}
+
 		n, pruned, err := s.purgeRecords(ctx, "size", `SELECT id FROM (
 		  SELECT id, deleted,
 		    SUM(size) OVER (ORDER BY deleted > 0, deleted DESC, finished > 0, CASE deleted WHEN 0 THEN size END, id DESC) AS bytes
 		  FROM jobs WHERE namespace = $1 AND namespace_uid = $2
 		) AS totals WHERE bytes > $3 AND (deleted > 0 OR EXISTS (SELECT 1 FROM parts WHERE job = totals.id AND kind <> $4))`,
 			u.namespace, u.namespaceUID, limit, kindTrainJob)
-		if deleted, shrunk = deleted+n, true; err != nil {
+		deleted += n
+		shrunk = true
+		if err != nil {
 			return deleted, err
 		}
+
 		if pruned > 0 {
 			metrics.Dropped.WithLabelValues(u.namespace, metrics.ReasonStorageLimit).Add(float64(pruned))
 		}
 	}
+
 	if shrunk {
 		if usages, err = s.queryUsage(ctx); err != nil {
 			return deleted, err
 		}
 	}
+
 	metrics.StoredBytes.Reset()
 	for _, u := range usages {
 		metrics.StoredBytes.WithLabelValues(u.namespace).Add(float64(u.bytes))
 	}
-	if (deleted > 0 || shrunk) && s.dialect.compact != "" {
+
+	freedSpace := deleted > 0 || shrunk
+	if freedSpace && s.dialect.compact != "" {
 		if _, err := s.writer.ExecContext(ctx, s.dialect.compact); err != nil {
 			return deleted, fmt.Errorf("failed to compact database: %w", err)
 		}
 	}
+
 	return deleted, nil
 }
 
@@ -95,6 +109,7 @@ func (r Retention) limitPerNamespace(usages []namespaceUsage) int64 {
 	if r.Bytes == 0 {
 		return limit
 	}
+
 	return int64(sort.Search(int(limit), func(size int) bool {
 		var sum int64
 		for _, u := range usages {
@@ -110,6 +125,7 @@ func (s *Store) queryUsage(ctx context.Context) ([]namespaceUsage, error) {
 		return nil, wrapReadError(err)
 	}
 	defer rows.Close()
+
 	var all []namespaceUsage
 	for rows.Next() {
 		var u namespaceUsage
@@ -118,6 +134,7 @@ func (s *Store) queryUsage(ctx context.Context) ([]namespaceUsage, error) {
 		}
 		all = append(all, u)
 	}
+
 	return all, wrapReadError(rows.Err())
 }
 
@@ -135,26 +152,34 @@ func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...a
 	if err != nil {
 		return 0, 0, wrapReadError(err)
 	}
+
 	for ids := range slices.Chunk(all, batchSize) {
 		in := " IN (" + strings.Join(ids, ", ") + ")"
 		var deletedIDs, prunedIDs []string
 		err := s.inTx(ctx, func(tx *sql.Tx) (err error) {
-			if deletedIDs, err = scanStrings(tx.QueryContext(ctx, "DELETE FROM jobs WHERE deleted > 0 AND id"+in+" RETURNING id")); err != nil {
+			deletedIDs, err = scanStrings(tx.QueryContext(ctx, "DELETE FROM jobs WHERE deleted > 0 AND id"+in+" RETURNING id"))
+			if err != nil {
 				return err
 			}
+
 			_, err = tx.ExecContext(ctx,
 				"DELETE FROM parts WHERE job"+in+" AND (kind <> $1 OR NOT EXISTS (SELECT 1 FROM jobs WHERE id = parts.job))", kindTrainJob)
-			if err == nil {
-				prunedIDs, err = scanStrings(tx.QueryContext(ctx, updateSizeSQL+" WHERE id"+in+" RETURNING id"))
+			if err != nil {
+				return err
 			}
+
+			prunedIDs, err = scanStrings(tx.QueryContext(ctx, updateSizeSQL+" WHERE id"+in+" RETURNING id"))
 			return err
 		})
 		if err != nil {
 			return deleted, pruned, fmt.Errorf("failed to delete records: %w", err)
 		}
-		deleted, pruned = deleted+len(deletedIDs), pruned+len(prunedIDs)
+
+		deleted += len(deletedIDs)
+		pruned += len(prunedIDs)
 		metrics.Purged.WithLabelValues(limit).Add(float64(len(deletedIDs)))
 	}
+
 	return deleted, pruned, nil
 }
 
@@ -164,6 +189,7 @@ func scanStrings(rows *sql.Rows, err error) ([]string, error) {
 		return nil, err
 	}
 	defer rows.Close()
+
 	var all []string
 	for rows.Next() {
 		var text string
@@ -172,7 +198,8 @@ func scanStrings(rows *sql.Rows, err error) ([]string, error) {
 		}
 		all = append(all, text)
 	}
-	return all, cmp.Or(rows.Err(), rows.Close())
+
+	return all, errors.Join(rows.Err(), rows.Close())
 }
 
 // MarkMissing marks a stored TrainJob as deleted with history.DeletionReasonUnknown if its UID is not in the existing set
@@ -182,10 +209,12 @@ func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], n
 	if err != nil {
 		return 0, fmt.Errorf("failed to query database: %w", err)
 	}
+
 	missing := slices.DeleteFunc(known, func(uid string) bool { return existing.Has(types.UID(uid)) })
 	if len(missing) == 0 {
 		return 0, nil
 	}
+
 	return len(missing), s.inTx(ctx, func(tx *sql.Tx) error {
 		for _, uid := range missing {
 			_, err := tx.ExecContext(ctx, `UPDATE jobs SET deletion_reason = $1,

@@ -15,9 +15,10 @@ var files embed.FS
 
 // Store persists TrainJob history in a SQL database. It is safe for concurrent use.
 type Store struct {
-	database       string
-	dialect        *dialect
-	writer, reader *sql.DB
+	database string
+	dialect  *dialect
+	writer   *sql.DB
+	reader   *sql.DB
 }
 
 var _ history.Reader = (*Store)(nil)
@@ -28,10 +29,12 @@ func Open(ctx context.Context, database string) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("failed to open database: %w", err)
 	}
+
 	s := &Store{database: database, dialect: d, writer: writer, reader: reader}
 	if err := s.migrate(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("failed to open database: %w", err), s.Close())
 	}
+
 	return s, nil
 }
 
@@ -52,6 +55,7 @@ func (s *Store) Backup(ctx context.Context, file string) error {
 	if s.dialect.backup == "" {
 		return ErrBackupUnsupported
 	}
+
 	// Use a dedicated connection: the read pool is query-only, and using the write connection would block writes.
 	db, err := openFile(s.database, "")
 	if err != nil {
@@ -60,6 +64,7 @@ func (s *Store) Backup(ctx context.Context, file string) error {
 	if _, err := db.ExecContext(ctx, s.dialect.backup, file); err != nil {
 		return errors.Join(fmt.Errorf("failed to write backup to %s: %w", file, err), db.Close())
 	}
+
 	return db.Close()
 }
 

@@ -25,6 +25,7 @@ func (s *Store) Write(ctx context.Context, changes []history.Change) error {
 		}
 		rows = append(rows, encodedChange{Change: &changes[i], objectRows: objectRows})
 	}
+
 	// Lock rows in a consistent order to avoid deadlocks between concurrent writers.
 	slices.SortStableFunc(rows, func(a, b encodedChange) int { return cmp.Compare(a.UID, b.UID) })
 	if err := s.writeRows(ctx, rows, rejected); err != nil {
@@ -33,6 +34,7 @@ func (s *Store) Write(ctx context.Context, changes []history.Change) error {
 	if len(rejected) > 0 {
 		return rejected
 	}
+
 	return nil
 }
 
@@ -47,6 +49,7 @@ func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected hi
 	err := s.inTx(ctx, func(tx *sql.Tx) error {
 		w := &rowWriter{tx: tx}
 		var err error
+
 		// The prepared statements are closed when the transaction ends.
 		if w.jobStmt, err = tx.PrepareContext(ctx, upsertJobSQL); err != nil {
 			return err
@@ -54,13 +57,16 @@ func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected hi
 		if w.objectStmt, err = tx.PrepareContext(ctx, upsertObjectSQL); err != nil {
 			return err
 		}
+
 		for i := range rows {
 			if err := w.write(ctx, &rows[i]); err != nil {
 				return fmt.Errorf("TrainJob %s: %w", rows[i].UID, err)
 			}
 		}
+
 		return nil
 	})
+
 	switch {
 	case !isDataError(err):
 		return err
@@ -68,16 +74,19 @@ func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected hi
 		rejected[rows[0].UID] = err
 		return nil
 	}
+
 	if err := s.writeRows(ctx, rows[:len(rows)/2], rejected); err != nil {
 		return err
 	}
+
 	return s.writeRows(ctx, rows[len(rows)/2:], rejected)
 }
 
 // rowWriter holds the prepared statements of a transaction.
 type rowWriter struct {
-	tx                  *sql.Tx
-	jobStmt, objectStmt *sql.Stmt
+	tx         *sql.Tx
+	jobStmt    *sql.Stmt
+	objectStmt *sql.Stmt
 }
 
 // upsertJobSQL updates the row even if the version is unchanged, to clear a deletion recorded by MarkMissing.
@@ -106,20 +115,24 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 			return err
 		}
 	}
+
 	if r.Job != nil {
 		if err := w.writeSummary(ctx, r); err != nil {
 			return err
 		}
 	}
+
 	var id int64
 	var digest sql.NullString
 	err := w.tx.QueryRowContext(ctx, "SELECT id, (SELECT MIN(name) FROM parts WHERE job = jobs.id AND kind = $2) FROM jobs WHERE uid = $1",
 		string(r.UID), kindSnapshot).Scan(&id, &digest)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil // the TrainJob is unknown or was purged
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
+
 	for _, p := range r.objectRows {
 		if p.kind == kindSnapshot && digest.Valid && p.name != digest.String {
 			continue // the snapshot is immutable once the TrainJob starts
@@ -128,6 +141,7 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 			return err
 		}
 	}
+
 	return w.enforceLimits(ctx, id)
 }
 
@@ -137,9 +151,12 @@ func (w *rowWriter) writeSummary(ctx context.Context, r *encodedChange) error {
 	if deleted != 0 { // the deletion time comes from the local clock, which may be skewed
 		deleted = max(deleted, timeToMicros(s.Created), timeToMicros(s.Finished))
 	}
+
 	_, err := w.jobStmt.ExecContext(ctx, string(r.UID), string(s.NamespaceUID), parseResourceVersion(r.Job), s.Namespace, s.Name,
 		sanitize(s.Runtime), sanitize(string(s.State)), sanitize(s.Reason),
-		s.Nodes, s.Restarts, s.Progress, timeToMicros(s.Created), timeToMicros(s.Started), timeToMicros(s.Finished), deleted, string(s.DeletionReason),
+		s.Nodes, s.Restarts, s.Progress, timeToMicros(s.Created), timeToMicros(s.Started), timeToMicros(s.Finished),
+		deleted, string(s.DeletionReason),
 		s.GPUs, s.QueueSeconds, s.RunSeconds, timeToMicros(s.LastUpdateTime), sanitize(s.Message), encodeLabels(s.Labels))
+
 	return err
 }
