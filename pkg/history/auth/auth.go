@@ -38,7 +38,11 @@ func (u *User) Tenant() string {
 const MaxConcurrentReviews = 16
 
 // Resource identifies the API resource in an authorization check for the "get" verb.
-type Resource struct{ Group, Name, Subresource string }
+type Resource struct {
+	Group       string
+	Name        string
+	Subresource string
+}
 
 var (
 	// TrainJobs is the resource that a user must be able to get in order to read history records.
@@ -69,6 +73,5 @@ func IsLoopback(address string) bool {
 	if err != nil {
 		host = strings.Trim(address, "[]")
 	}
-	ip := net.ParseIP(host)
-	return host == "localhost" || (ip != nil && ip.IsLoopback())
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }

@@ -1,7 +1,6 @@
 package delegating
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -42,7 +41,8 @@ type FrontProxy struct {
 	// Names lists the allowed common names of the certificate. If it is empty, any name is allowed.
 	Names []string
 	// UserHeader and GroupHeader are the request headers that carry the user name and groups.
-	UserHeader, GroupHeader string
+	UserHeader  string
+	GroupHeader string
 }
 
 // Authorizer authenticates requests and authorizes users. It is safe for concurrent use.
@@ -64,11 +64,13 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 	if err := errors.Join(tokensErr, err); err != nil {
 		return nil, err
 	}
+
 	clientCA, err := dynamiccertificates.NewDynamicCAFromConfigMapController(
 		"client-ca", metav1.NamespaceSystem, "extension-apiserver-authentication", "client-ca-file", client)
 	if err != nil {
 		return nil, err
 	}
+
 	backoff := &wait.Backoff{Duration: 500 * time.Millisecond, Factor: 1.5, Jitter: 0.2, Steps: 3}
 	authn := authenticatorfactory.DelegatingAuthenticatorConfig{
 		TokenAccessReviewClient:            tokens.AuthenticationV1(),
@@ -77,11 +79,13 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 		CacheTTL:                           cacheTTL,
 		ClientCertificateCAContentProvider: clientCA,
 	}
+
 	if proxy.CAFile != "" {
 		proxyCA, err := dynamiccertificates.NewDynamicCAContentFromFile("request-header", proxy.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("failed to load the front proxy CA bundle: %w", err)
 		}
+
 		go proxyCA.Run(ctx, 1)
 		authn.RequestHeaderConfig = &authenticatorfactory.RequestHeaderConfig{
 			CAContentProvider:   proxyCA,
@@ -92,6 +96,7 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 			ExtraHeaderPrefixes: headerrequest.StaticStringSlice{},
 		}
 	}
+
 	a := &Authorizer{
 		reviews:       httpserver.NewReviewLimiter(),
 		accessReviews: httpserver.NewSemaphore(maxAuthorizations, auth.MaxConcurrentReviews, 0),
@@ -100,6 +105,7 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 	if a.authenticator, _, err = authn.New(); err != nil {
 		return nil, err
 	}
+
 	a.authorizer, err = authorizerfactory.DelegatingAuthorizerConfig{
 		SubjectAccessReviewClient: client.AuthorizationV1(),
 		AllowCacheTTL:             cacheTTL,
@@ -109,6 +115,7 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 	if err != nil {
 		return nil, err
 	}
+
 	go clientCA.Run(ctx, 1)
 	return a, nil
 }
@@ -121,12 +128,15 @@ func (a *Authorizer) Authenticate(r *http.Request) (*auth.User, error) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		certificate = r.TLS.PeerCertificates[0].Raw
 	}
+
 	header := r.Header.Get("Authorization")
 	if header == "" && certificate == nil {
 		return nil, auth.ErrUnauthenticated
 	}
+
 	r.Header.Del("Sec-WebSocket-Protocol") // This header can contain a second token that is not in the cache key.
 	key := sha256.Sum256(append([]byte(header+"\n"), certificate...))
+
 	var info user.Info
 	review := func(ctx context.Context) (failed bool) {
 		response, ok, err := a.authenticator.AuthenticateRequest(r.WithContext(ctx))
@@ -135,18 +145,22 @@ func (a *Authorizer) Authenticate(r *http.Request) (*auth.User, error) {
 			a.known.Remove(key)
 			return true
 		}
+
 		a.known.Add(key, nil)
 		info = response.User
 		return false
 	}
+
 	if _, known := a.known.Get(key); known {
 		review(context.WithoutCancel(r.Context()))
 	} else if a.reviews.Do(r, review) != nil {
 		return nil, auth.ErrTooManyRequests
 	}
+
 	if info == nil {
 		return nil, auth.ErrUnauthenticated
 	}
+
 	return &auth.User{Name: info.GetName(), UID: info.GetUID(), Groups: info.GetGroups(), Extra: info.GetExtra()}, nil
 }
 
@@ -154,9 +168,13 @@ func (a *Authorizer) Authenticate(r *http.Request) (*auth.User, error) {
 func (a *Authorizer) CanGet(ctx context.Context, u *auth.User, resource auth.Resource, namespace string) (bool, error) {
 	release, ok := a.accessReviews.Acquire(ctx, u.Tenant())
 	if !ok {
-		return false, cmp.Or(ctx.Err(), auth.ErrTooManyRequests)
+		if err := ctx.Err(); err != nil {
+			return false, err
+		}
+		return false, auth.ErrTooManyRequests
 	}
 	defer release()
+
 	decision, _, err := a.authorizer.Authorize(ctx, authorizer.AttributesRecord{
 		User:            (*user.DefaultInfo)(u),
 		ResourceRequest: true,
@@ -169,5 +187,6 @@ func (a *Authorizer) CanGet(ctx context.Context, u *auth.User, resource auth.Res
 	if err != nil {
 		return false, fmt.Errorf("failed to check the permissions of %s in namespace %q: %w", u.Name, namespace, err)
 	}
+
 	return decision == authorizer.DecisionAllow, nil
 }
