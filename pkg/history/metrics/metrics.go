@@ -28,32 +28,42 @@ const (
 var (
 	// WriteDuration measures database writes. The result label is success or error.
 	WriteDuration = metrics.NewHistogramVec(&metrics.HistogramOpts{
-		Namespace: namespace, Subsystem: subsystem, Name: "write_duration_seconds",
+		Namespace:      namespace,
+		Subsystem:      subsystem,
+		Name:           "write_duration_seconds",
 		Help:           "Duration in seconds of a database write, by result.",
 		Buckets:        metrics.ExponentialBuckets(0.001, 4, 9),
 		StabilityLevel: metrics.ALPHA,
 	}, []string{"result"})
 	// Pending is the number of TrainJobs with unwritten changes.
 	Pending = metrics.NewGauge(&metrics.GaugeOpts{
-		Namespace: namespace, Subsystem: subsystem, Name: "pending_trainjobs",
+		Namespace:      namespace,
+		Subsystem:      subsystem,
+		Name:           "pending_trainjobs",
 		Help:           "Number of TrainJobs whose changes were still buffered after the last write.",
 		StabilityLevel: metrics.ALPHA,
 	})
 	// Dropped counts the updates that were dropped or truncated.
 	Dropped = metrics.NewCounterVec(&metrics.CounterOpts{
-		Namespace: namespace, Subsystem: subsystem, Name: "dropped_updates_total",
+		Namespace:      namespace,
+		Subsystem:      subsystem,
+		Name:           "dropped_updates_total",
 		Help:           "Number of updates that were dropped or truncated, by namespace and reason.",
 		StabilityLevel: metrics.ALPHA,
 	}, []string{"namespace", "reason"})
 	// StoredBytes is the size in bytes of the stored history, per namespace.
 	StoredBytes = metrics.NewGaugeVec(&metrics.GaugeOpts{
-		Namespace: namespace, Subsystem: subsystem, Name: "stored_bytes",
+		Namespace:      namespace,
+		Subsystem:      subsystem,
+		Name:           "stored_bytes",
 		Help:           "Size in bytes of the stored history after the last purge, by namespace.",
 		StabilityLevel: metrics.ALPHA,
 	}, []string{"namespace"})
 	// Purged counts the records deleted by the retention policy. The limit label is age or size.
 	Purged = metrics.NewCounterVec(&metrics.CounterOpts{
-		Namespace: namespace, Subsystem: subsystem, Name: "purged_records_total",
+		Namespace:      namespace,
+		Subsystem:      subsystem,
+		Name:           "purged_records_total",
 		Help:           "Number of TrainJob records that were purged, by the retention limit that they exceeded.",
 		StabilityLevel: metrics.ALPHA,
 	}, []string{"limit"})
