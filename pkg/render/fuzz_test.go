@@ -11,6 +11,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // FuzzRender checks that Render does not panic, does not modify its inputs, is deterministic, and returns only
@@ -34,7 +35,10 @@ func FuzzRender(f *testing.F) {
 		}
 		if err == nil {
 			for _, object := range first.All() {
-				if o := object.(metav1.Object); o.GetNamespace() != job.Namespace || !metav1.IsControlledBy(o, job) || !strings.HasPrefix(o.GetName(), job.Name) {
+				o := object.(metav1.Object)
+				isOwned := metav1.IsControlledBy(o, job) && strings.HasPrefix(o.GetName(), job.Name)
+				isExpected := isOwned || o.GetName() == workerhook.ConfigMapName()
+				if o.GetNamespace() != job.Namespace || !isExpected {
 					t.Errorf("%T %s/%s with owners %v does not belong to the TrainJob", o, o.GetNamespace(), o.GetName(), o.GetOwnerReferences())
 				}
 			}
