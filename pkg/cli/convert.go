@@ -37,6 +37,7 @@ it and prints no objects. Objects of other API groups in the files are printed u
 			if (len(files) == 0) == (len(args) == 0) {
 				return errors.New("specify either the name of a PyTorchJob or files with -f")
 			}
+
 			c := &conversion{options: o}
 			var errs []error
 			for _, name := range args {
@@ -51,10 +52,12 @@ it and prints no objects. Objects of other API groups in the files are printed u
 			if !c.found {
 				return fmt.Errorf("no PyTorchJob found in %s", strings.Join(files, ", "))
 			}
+
 			_, err := c.out.WriteTo(o.Out)
 			return err
 		},
 	}
+
 	cmd.Flags().StringSliceVarP(&files, "filename", "f", nil, "File that contains PyTorchJobs, or - for standard input. Can be repeated.")
 	return cmd
 }
@@ -76,18 +79,22 @@ func (c *conversion) addFromCluster(ctx context.Context, arg string) error {
 		}
 		name = rest
 	}
+
 	cluster, err := c.connect()
 	if err != nil {
 		return err
 	}
+
 	resource := schema.GroupVersionResource{Group: convert.Group, Version: convert.Version, Resource: "pytorchjobs"}
 	object, err := cluster.dynamic.Resource(resource).Namespace(cluster.namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return fmt.Errorf("PyTorchJob %q not found in namespace %s: select another namespace with -n, or pass a file with -f", name, cluster.namespace)
+		return fmt.Errorf("PyTorchJob %q not found in namespace %s: select another namespace with -n, or pass a file with -f",
+			name, cluster.namespace)
 	}
 	if err != nil {
 		return err
 	}
+
 	return c.addObject(convert.Kind+" "+name, object)
 }
 
@@ -97,6 +104,7 @@ func (c *conversion) addDocument(source string, document []byte) error {
 	if err != nil || string(data) == "null" {
 		return err
 	}
+
 	object := &unstructured.Unstructured{}
 	if err := object.UnmarshalJSON(data); err != nil {
 		return err
@@ -104,6 +112,7 @@ func (c *conversion) addDocument(source string, document []byte) error {
 	if !object.IsList() {
 		return c.addObject(source, object)
 	}
+
 	return object.EachListItem(func(item runtime.Object) error {
 		object := item.(*unstructured.Unstructured)
 		if err := c.addObject(source+": "+object.GetName(), object); err != nil {
@@ -118,20 +127,24 @@ func (c *conversion) addObject(source string, object *unstructured.Unstructured)
 	if err != nil {
 		return err
 	}
+
 	if object.GroupVersionKind().Group != convert.Group {
 		if bytes.Contains(data, []byte(`"kind":"PyTorchJob"`)) {
 			fmt.Fprintf(c.ErrOut, "Warning: %s: the PyTorchJob in this %s is not converted\n", source, object.GetKind())
 		}
 		return c.print(object)
 	}
+
 	result, err := convert.PyTorchJob(data)
 	if err != nil {
 		return err
 	}
+
 	c.found = true
 	for _, warning := range result.Warnings {
 		fmt.Fprintf(c.ErrOut, "Warning: %s: %s\n", source, warning)
 	}
+
 	return c.print(result.Objects()...)
 }
 
@@ -143,11 +156,13 @@ func (c *conversion) print(objects ...any) error {
 			return err
 		}
 		delete(content, "status")
+
 		document, err := yaml.Marshal(content)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(&c.out, "---\n%s", document)
 	}
+
 	return nil
 }

@@ -23,12 +23,15 @@ const historyEnv = "TRAINJOB_HISTORY_URL"
 // historyOptions holds the flags of the history command.
 type historyOptions struct {
 	*options
-	printer         *printer
-	url, ca         string
-	all             bool
-	state, runtime  string
-	selector, queue string
-	limit           int
+	printer  *printer
+	url      string
+	ca       string
+	all      bool
+	state    string
+	runtime  string
+	selector string
+	queue    string
+	limit    int
 }
 
 func newHistoryCommand(parent *options) *cobra.Command {
@@ -62,6 +65,7 @@ port, and sends no credentials. The plugin does not follow redirects.`,
 			return o.forEachName(cmd.Context(), args, func(name string) error { return o.show(cmd.Context(), c, name) })
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&o.url, "history-url", os.Getenv(historyEnv), "URL of the history server. Defaults to $"+historyEnv+".")
 	flags.StringVar(&o.ca, "history-ca-file", "", "Path to a CA bundle for verifying the history server. Defaults to the system CAs.")
@@ -72,22 +76,33 @@ port, and sends no credentials. The plugin does not follow redirects.`,
 	flags.StringVar(&o.queue, "queue", "", "Only list TrainJobs that were submitted to the Kueue LocalQueue with this name.")
 	flags.IntVar(&o.limit, "limit", 50, "Maximum number of TrainJobs to list, most recent first.")
 	o.printer = o.addPrinter(cmd, "")
+
 	return cmd
 }
 
 func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
-	query := url.Values{"limit": {fmt.Sprint(o.limit)}, "state": {o.state}, "runtime": {o.runtime}, "labelSelector": {o.selector}, "queue": {o.queue}}
+	query := url.Values{
+		"limit":         {fmt.Sprint(o.limit)},
+		"state":         {o.state},
+		"runtime":       {o.runtime},
+		"labelSelector": {o.selector},
+		"queue":         {o.queue},
+	}
+
 	if !o.all {
 		query.Set("namespace", c.namespace)
 	}
+
 	var page history.Page
 	if err := c.get(ctx, &page, query, "jobs"); err != nil {
 		return err
 	}
+
 	var names []string
 	for _, job := range page.Jobs {
 		names = append(names, job.Name)
 	}
+
 	return o.printer.printView(page, func(out io.Writer) error { return o.printJobs(out, page.Jobs, time.Now()) }, names...)
 }
 
@@ -96,11 +111,14 @@ func (o *historyOptions) printJobs(out io.Writer, jobs []history.Summary, now ti
 		_, err := fmt.Fprintln(o.ErrOut, "No TrainJobs found.")
 		return err
 	}
+
 	table := tabwriter.NewWriter(out, 0, 8, 3, ' ', 0)
 	w := &writer{out: table}
 	w.printf("%sNAME\tSTATE\tREASON\tRUNTIME\tPODS\tRESTARTS\tAGE\tRUN TIME\tDELETED\tMESSAGE\n", textIf(o.all, "NAMESPACE\t"))
+
 	for _, job := range jobs {
-		duration, deleted := inspect.FormatDuration(time.Duration(job.RunSeconds)*time.Second), "-"
+		duration := inspect.FormatDuration(time.Duration(job.RunSeconds) * time.Second)
+		deleted := "-"
 		if job.DeletionReason != "" {
 			deleted = fmt.Sprintf("%s ago (%s)", formatAge(metav1.NewTime(job.Deleted), now), job.DeletionReason)
 		}
@@ -108,9 +126,11 @@ func (o *historyOptions) printJobs(out io.Writer, jobs []history.Summary, now ti
 			valueOrDash(job.Reason), job.Runtime, job.Nodes, job.Restarts, formatAge(metav1.NewTime(job.Created), now), duration, deleted,
 			valueOrDash(collapseWhitespace(job.Message)))
 	}
+
 	if w.err != nil {
 		return w.err
 	}
+
 	return table.Flush()
 }
 
@@ -128,6 +148,7 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	if record.DeletionReason != "" {
 		w.printf("Deleted at: %s (%s)\n", record.Deleted.UTC().Format(time.RFC3339), record.DeletionReason)
 	}
+
 	o := record.Objects(now)
 	printRecovery(w, inspect.NewStatus(o, record.EndTime(now)), now)
 	if w.err == nil {
@@ -139,10 +160,12 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	if record.LogsHidden {
 		w.printf("\nTo see the saved logs, you need permission to get pods/log.\n")
 	}
+
 	for _, log := range record.Logs {
 		w.printf("\nLast log lines of pod %s, container %q, in attempt %d:\n%s\n",
 			log.Pod, log.Container, log.Attempt, strings.TrimSuffix(log.Text, "\n"))
 	}
+
 	return w.err
 }
 

@@ -38,6 +38,7 @@ func (o *options) readDocuments(name string, add func(source string, document []
 		defer file.Close()
 		in = file
 	}
+
 	reader := utilyaml.NewYAMLReader(bufio.NewReader(in))
 	var errs []error
 	for number := 1; ; number++ {
@@ -48,6 +49,7 @@ func (o *options) readDocuments(name string, add func(source string, document []
 		if err != nil {
 			return errors.Join(append(errs, fmt.Errorf("%s: %w", name, err))...)
 		}
+
 		source := name
 		if number > 1 {
 			source = fmt.Sprintf("%s, document %d", name, number)
@@ -69,7 +71,9 @@ type manifests struct {
 }
 
 type objectID struct {
-	kind, namespace, name string
+	kind      string
+	namespace string
+	name      string
 }
 
 func (id objectID) String() string {
@@ -98,10 +102,12 @@ func (m *manifests) add(source string, document []byte) error {
 	if group, _, _ := strings.Cut(typeMeta.APIVersion, "/"); group != trainer.GroupName {
 		return nil
 	}
+
 	object, _, err := strictDecoder.Decode(document, nil, nil)
 	if err != nil && !runtime.IsNotRegisteredError(err) {
 		return withReplacementHints(err)
 	}
+
 	id := objectID{kind: typeMeta.Kind}
 	switch object := object.(type) {
 	case *trainer.TrainJob:
@@ -113,7 +119,8 @@ func (m *manifests) add(source string, document []byte) error {
 		m.jobs = append(m.jobs, object)
 	case *trainer.TrainingRuntime:
 		object.Namespace = cmp.Or(object.Namespace, m.namespace)
-		id.namespace, id.name = object.Namespace, object.Name
+		id.namespace = object.Namespace
+		id.name = object.Name
 		m.runtimes[id] = runtimesnapshot.FromTrainingRuntime(object)
 	case *trainer.ClusterTrainingRuntime:
 		object.Namespace = ""
@@ -123,6 +130,7 @@ func (m *manifests) add(source string, document []byte) error {
 		return fmt.Errorf("unsupported kind %s in version %s: must be TrainJob, TrainingRuntime or ClusterTrainingRuntime in version %s",
 			typeMeta.Kind, typeMeta.APIVersion, trainer.SchemeGroupVersion)
 	}
+
 	if id.name == "" {
 		return fmt.Errorf("%s: metadata.name must be set", id.kind)
 	}
@@ -132,6 +140,7 @@ func (m *manifests) add(source string, document []byte) error {
 	if other, found := m.sources[id]; found {
 		return fmt.Errorf("%s is also defined in %s", id, other)
 	}
+
 	m.sources[id] = source
 	return nil
 }
@@ -142,15 +151,20 @@ func (m *manifests) addList(source string, document []byte) error {
 	if err := yaml.Unmarshal(document, &list); err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, item := range list.Items {
 		errs = append(errs, m.add(source, item.Raw))
 	}
+
 	return errors.Join(errs...)
 }
 
 // removedFields lists the fields of earlier Kubeflow Trainer releases, and what replaces them.
-var removedFields = []struct{ path, replacement string }{
+var removedFields = []struct {
+	path        string
+	replacement string
+}{
 	{path: "spec.podTemplateOverrides", replacement: "spec.runtimePatches"},
 	{path: "spec.podSpecOverrides", replacement: "spec.runtimePatches"},
 	{path: "spec.labels", replacement: "spec.runtimePatches[].trainingRuntimeSpec.template.metadata.labels"},
@@ -173,10 +187,12 @@ func (m *manifests) runtime(id objectID) (*runtimesnapshot.Runtime, error) {
 	if found := m.runtimes[id]; found != nil {
 		return found, nil
 	}
+
 	var defined []string
 	for other := range m.runtimes {
 		defined = append(defined, other.String())
 	}
+
 	slices.Sort(defined)
 	return nil, fmt.Errorf("%s not found in the given files (found: %s): fix spec.runtimeRef or pass the runtime manifest with -f",
 		id, strings.Join(defined, ", "))

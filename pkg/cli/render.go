@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,13 +52,19 @@ against the CRD schemas, and the TrainJobs with the same rules as in the admissi
 			case len(files) > 0 && len(args) == 0:
 				return o.renderFiles(cmd.Context(), files, p)
 			case len(files) == 0 && len(args) > 0:
-				return o.forEachName(cmd.Context(), args, func(name string) error { return o.renderJob(cmd.Context(), name, p, diff) })
+				return o.forEachName(cmd.Context(), args, func(name string) error {
+					return o.renderJob(cmd.Context(), name, p, diff)
+				})
 			}
+
 			return errors.New("specify either the name of a TrainJob or files with -f")
 		},
 	}
-	cmd.Flags().StringSliceVarP(&files, "filename", "f", nil, "File that contains TrainJobs and runtimes, or - for standard input. Can be repeated.")
+
+	cmd.Flags().StringSliceVarP(&files, "filename", "f", nil,
+		"File that contains TrainJobs and runtimes, or - for standard input. Can be repeated.")
 	cmd.Flags().BoolVar(&diff, "diff", false, "If true, print the differences between the runtime snapshot and the current runtime.")
+
 	p = o.addPrinter(cmd, "yaml")
 	return cmd
 }
@@ -70,6 +75,7 @@ func (o *options) renderJob(ctx context.Context, name string, p *printer, diff b
 	if err != nil {
 		return err
 	}
+
 	objects, snapshot, err := c.getSnapshot(ctx, name)
 	if err != nil {
 		return err
@@ -81,12 +87,14 @@ func (o *options) renderJob(ctx context.Context, name string, p *printer, diff b
 		return fmt.Errorf("runtime %s no longer exists: omit --diff to render the snapshot", objects.Job.Spec.RuntimeRef.Name)
 	}
 	if objects.Runtime == nil {
-		return fmt.Errorf("failed to get the current runtime: %s", cmp.Or(strings.Join(objects.ReadErrors, "; "), "permission denied"))
+		return fmt.Errorf("failed to get the current runtime: %s", describeReadErrors(objects, "permission denied"))
 	}
+
 	current, err := toSnapshot(objects.Job, objects.Runtime)
 	if err != nil {
 		return err
 	}
+
 	var before, after bytes.Buffer
 	if err := printRendered(&before, objects.Job, snapshot, p); err != nil {
 		return err
@@ -94,6 +102,7 @@ func (o *options) renderJob(ctx context.Context, name string, p *printer, diff b
 	if err := printRendered(&after, objects.Job, current, p); err != nil {
 		return fmt.Errorf("failed to render the TrainJob with the current runtime: %w", err)
 	}
+
 	// Drop the first line of the diff, which duplicates the file names in the header.
 	_, unified, _ := bytes.Cut(textdiff.Diff("snapshot", before.Bytes(), "current runtime", after.Bytes()), []byte("\n"))
 	_, err = o.Out.Write(unified)
@@ -108,17 +117,20 @@ func (o *options) renderFiles(ctx context.Context, files []string, p *printer) e
 	} else if err != nil {
 		return err
 	}
+
 	m := &manifests{namespace: namespace, runtimes: map[objectID]*runtimesnapshot.Runtime{}, sources: map[objectID]string{}}
 	var errs []error
 	for _, file := range files {
 		errs = append(errs, o.readDocuments(file, m.add))
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	if len(m.jobs) == 0 {
 		return fmt.Errorf("no TrainJob found in %s", strings.Join(files, ", "))
 	}
+
 	getRuntime := m.runtime
 	if len(m.runtimes) == 0 {
 		getRuntime = func(id objectID) (*runtimesnapshot.Runtime, error) {
@@ -138,16 +150,20 @@ func (o *options) renderFiles(ctx context.Context, files []string, p *printer) e
 			errs = append(errs, fmt.Errorf("%s: spec.runtimeRef: %w", prefix, err))
 			continue
 		}
+
 		review := validation.ValidateCreate(job, snapshot)
 		for _, warning := range review.Warnings {
 			fmt.Fprintf(o.ErrOut, "Warning: %s: %s\n", prefix, warning)
 		}
+
 		for _, err := range review.Errors {
 			errs = append(errs, fmt.Errorf("%s: %w", prefix, err))
 		}
+
 		if len(review.Errors) > 0 {
 			continue
 		}
+
 		if p.format() == "yaml" {
 			printLimits(&out, job, snapshot.Spec.RunPolicy)
 		}
@@ -155,26 +171,41 @@ func (o *options) renderFiles(ctx context.Context, files []string, p *printer) e
 			errs = append(errs, fmt.Errorf("%s: %w", prefix, err))
 		}
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	_, err = out.WriteTo(o.Out)
 	return err
 }
 
 // getSnapshot reads a TrainJob and returns its runtime snapshot. If none exists yet, it builds one from the current runtime.
 func (c *cluster) getSnapshot(ctx context.Context, name string) (o *inspect.Objects, snapshot *runtimesnapshot.Runtime, err error) {
-	switch o, err = c.getObjects(ctx, name); {
-	case err != nil:
+	o, err = c.getObjects(ctx, name)
+	if err != nil {
+		return o, nil, err
+	}
+
+	switch {
 	case o.Snapshot != nil:
 		snapshot, err = runtimesnapshot.Decode(o.Snapshot)
 	case o.Runtime != nil && o.Job.Status.RuntimeSnapshot == nil:
 		snapshot, err = toSnapshot(o.Job, o.Runtime)
 	default:
-		err = fmt.Errorf("failed to get the runtime for %s: %s", jobID(o.Job), cmp.Or(strings.Join(o.ReadErrors, "; "),
-			fmt.Sprintf(`it has no snapshot: run "kubectl trainjob status -n %s %s" for details`, c.namespace, name)))
+		hint := fmt.Sprintf(`it has no snapshot: run "kubectl trainjob status -n %s %s" for details`, c.namespace, name)
+		err = fmt.Errorf("failed to get the runtime for %s: %s", jobID(o.Job), describeReadErrors(o, hint))
 	}
+
 	return o, snapshot, err
+}
+
+// describeReadErrors returns the errors from reading the objects, or fallback if there were none.
+func describeReadErrors(o *inspect.Objects, fallback string) string {
+	if len(o.ReadErrors) == 0 {
+		return fallback
+	}
+	return strings.Join(o.ReadErrors, "; ")
 }
 
 // toSnapshot encodes a runtime as a snapshot and decodes it again in order to apply defaults.
@@ -192,14 +223,17 @@ func newSnapshot(job *trainer.TrainJob, getRuntime func(objectID) (*runtimesnaps
 	if !trainjob.IsBuiltInRuntimeKind(kind) {
 		return nil, fmt.Errorf("unsupported runtime kind %s: external runtimes cannot be rendered", kind)
 	}
+
 	id := objectID{kind: kind.Kind, name: job.Spec.RuntimeRef.Name}
 	if kind.Kind == trainer.TrainingRuntimeKind {
 		id.namespace = job.Namespace
 	}
+
 	runtime, err := getRuntime(id)
 	if err != nil {
 		return nil, err
 	}
+
 	return toSnapshot(job, runtime)
 }
 
@@ -209,37 +243,47 @@ func printRendered(out io.Writer, job *trainer.TrainJob, snapshot *runtimesnapsh
 	if err != nil {
 		return err
 	}
+
 	switch p.format() {
 	case "yaml", "":
+		text, err := objects.YAML()
+		if err != nil {
+			return err
+		}
+		_, err = out.Write(text)
+		return err
 	case "name":
 		for _, object := range objects.All() {
-			err = cmp.Or(err, p.delegate.PrintObj(object.(runtime.Object), out))
+			if err := p.delegate.PrintObj(object.(runtime.Object), out); err != nil {
+				return err
+			}
 		}
-		return err
+		return nil
 	default:
 		return p.printData(out, map[string]any{"apiVersion": "v1", "kind": "List", "items": objects.All()})
 	}
-	text, err := objects.YAML()
-	if err == nil {
-		_, err = out.Write(text)
-	}
-	return err
 }
 
 // printLimits prints the effective deadlines, backoff limit and TTL as YAML comments, because no rendered object contains them.
 func printLimits(out *bytes.Buffer, job *trainer.TrainJob, policy *trainer.RunPolicy) {
-	source := map[bool]string{true: "the TrainJob", false: "the runtime's runPolicy"}
 	limits := trainjob.Limits(trainjob.WithRunPolicy(job, policy))
-	if deadline := limits.ActiveDeadlineSeconds; deadline != nil {
-		fmt.Fprintf(out, "# %s: activeDeadlineSeconds %d, from %s\n", jobID(job), *deadline, source[job.Spec.ActiveDeadlineSeconds != nil])
+	id := jobID(job)
+
+	printLimit(out, id, "activeDeadlineSeconds", limits.ActiveDeadlineSeconds, job.Spec.ActiveDeadlineSeconds)
+	printLimit(out, id, "progressDeadlineSeconds", limits.ProgressDeadlineSeconds, job.Spec.ProgressDeadlineSeconds)
+	printLimit(out, id, "backoffLimit", limits.BackoffLimit, job.Spec.BackoffLimit)
+	printLimit(out, id, "ttlSecondsAfterFinished", limits.TTLSecondsAfterFinished, job.Spec.TTLSecondsAfterFinished)
+}
+
+// printLimit prints an effective limit, if there is one, and its source. inSpec is the TrainJob's own value.
+func printLimit[T int32 | int64](out *bytes.Buffer, id objectID, name string, effective, inSpec *T) {
+	if effective == nil {
+		return
 	}
-	if deadline := limits.ProgressDeadlineSeconds; deadline != nil {
-		fmt.Fprintf(out, "# %s: progressDeadlineSeconds %d, from %s\n", jobID(job), *deadline, source[job.Spec.ProgressDeadlineSeconds != nil])
+
+	source := "the runtime's runPolicy"
+	if inSpec != nil {
+		source = "the TrainJob"
 	}
-	if limit := limits.BackoffLimit; limit != nil {
-		fmt.Fprintf(out, "# %s: backoffLimit %d, from %s\n", jobID(job), *limit, source[job.Spec.BackoffLimit != nil])
-	}
-	if ttl := limits.TTLSecondsAfterFinished; ttl != nil {
-		fmt.Fprintf(out, "# %s: ttlSecondsAfterFinished %d, from %s\n", jobID(job), *ttl, source[job.Spec.TTLSecondsAfterFinished != nil])
-	}
+	fmt.Fprintf(out, "# %s: %s %d, from %s\n", id, name, *effective, source)
 }

@@ -41,20 +41,26 @@ func lazySchema(kind string) func() (*crdSchema, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		var crd apiextensionsv1.CustomResourceDefinition
 		if err := yaml.Unmarshal(manifest, &crd); err != nil {
 			return nil, err
 		}
-		versioned, props := crd.Spec.Versions[0].Schema.OpenAPIV3Schema, &apiextensions.JSONSchemaProps{}
+
+		versioned := crd.Spec.Versions[0].Schema.OpenAPIV3Schema
+		props := &apiextensions.JSONSchemaProps{}
 		if err := apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(versioned, props, nil); err != nil {
 			return nil, err
 		}
+
 		s := &crdSchema{}
 		if s.structural, err = schema.NewStructural(props); err != nil {
 			return nil, err
 		}
+
 		const isResourceRoot = true
 		s.rules = cel.NewValidator(s.structural, isResourceRoot, celconfig.PerCallLimit)
+
 		s.openAPI, _, err = validation.NewSchemaValidator(props)
 		return s, err
 	})
@@ -66,18 +72,22 @@ func validateSchema(id objectID, document []byte) error {
 	if err != nil {
 		return fmt.Errorf("failed to load the CRD: %w", err)
 	}
+
 	var object map[string]any
 	if err := utilyaml.Unmarshal(document, &object); err != nil {
 		return err
 	}
+
 	delete(object, "status")
 	object["metadata"] = map[string]any{"name": id.name} // The rules can read only the name, which may be generated.
 	defaulting.PruneNonNullableNullsWithoutDefaults(object, s.structural)
 	defaulting.Default(object, s.structural)
+
 	errs := validation.ValidateCustomResource(nil, object, s.openAPI)
 	errs = append(errs, listtype.ValidateListSetsAndMaps(nil, s.structural, object)...)
 	if len(errs) == 0 { // The rules assume that the object matches the schema.
 		errs, _ = s.rules.Validate(context.Background(), nil, s.structural, object, nil, celconfig.RuntimeCELCostBudget)
 	}
+
 	return errs.ToAggregate()
 }

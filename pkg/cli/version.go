@@ -27,7 +27,9 @@ The command looks for the controller's Deployment in all namespaces, unless you 
 					fmt.Fprintln(o.ErrOut, "Warning: failed to find the controller:", errorWithHint(err))
 				}
 			}
-			return p.printView(map[string]any{"clientVersion": version.Get(), "controllerImages": images}, func(out io.Writer) error {
+
+			view := map[string]any{"clientVersion": version.Get(), "controllerImages": images}
+			return p.printView(view, func(out io.Writer) error {
 				w := &writer{out: out}
 				w.printf("Client Version: %s\n", version.Get().GitVersion)
 				for _, image := range images {
@@ -37,6 +39,7 @@ The command looks for the controller's Deployment in all namespaces, unless you 
 			})
 		},
 	}
+
 	cmd.Flags().BoolVar(&clientOnly, "client", false, "If true, print only the plugin version and do not contact the cluster.")
 	p = o.addPrinter(cmd, "")
 	return cmd
@@ -48,6 +51,7 @@ func (o *options) controllerImages(ctx context.Context) (images []string, _ erro
 	if err != nil {
 		return nil, err
 	}
+
 	deployments, err := c.core.AppsV1().Deployments(*o.config.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
 	if err != nil {
 		return nil, err
@@ -55,8 +59,10 @@ func (o *options) controllerImages(ctx context.Context) (images []string, _ erro
 	if len(deployments.Items) == 0 {
 		return nil, fmt.Errorf("no Deployment found with label %s", selector)
 	}
+
 	for _, d := range deployments.Items {
 		images = append(images, d.Spec.Template.Spec.Containers[0].Image)
 	}
+
 	return images, nil
 }
