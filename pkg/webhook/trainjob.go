@@ -45,10 +45,12 @@ func (w *trainJobWebhook) mutate(ctx context.Context, request *admissionv1.Admis
 	if err := checkResource(request, "trainjobs"); err != nil {
 		return response, err
 	}
+
 	old, job, err := decodeTrainJobs(request)
 	if err != nil {
 		return response, nil
 	}
+
 	defaulted := job.DeepCopy()
 	response.Warnings = validation.DefaultTrainJob(old, defaulted, w.Clock.Now())
 	if old == nil {
@@ -58,6 +60,7 @@ func (w *trainJobWebhook) mutate(ctx context.Context, request *admissionv1.Admis
 		response.PatchType = ptr.To(admissionv1.PatchTypeJSONPatch)
 		response.Patch, err = json.Marshal(operations)
 	}
+
 	return response, err
 }
 
@@ -68,6 +71,7 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 	if request.SubResource == "scale" {
 		return w.validateScale(ctx, request)
 	}
+
 	old, job, err := decodeTrainJobs(request)
 	if apierrors.IsRequestEntityTooLargeError(err) && onlySuspends(request) {
 		// Labels are not subject to admission. Adding many must not protect a TrainJob from preemption.
@@ -76,6 +80,7 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 	if err != nil || trainjob.IsBeingDeleted(job) {
 		return admissionv1.AdmissionResponse{}, err
 	}
+
 	var review validation.Review
 	switch {
 	case trainjob.UsesExternalRuntime(job) && w.ExternalKinds.Has(trainjob.RuntimeKind(job)):
@@ -93,6 +98,7 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 	if err != nil {
 		return admissionv1.AdmissionResponse{}, err
 	}
+
 	return toResponse(trainer.TrainJobKind, job, review)
 }
 
@@ -102,15 +108,18 @@ func (w *trainJobWebhook) validateWithRuntime(old, job *trainer.TrainJob, runtim
 		w.largeRuntime.Lock()
 		defer w.largeRuntime.Unlock()
 	}
+
 	var review validation.Review
 	if old == nil {
 		review = validation.ValidateCreate(job, runtime)
 	} else {
 		review = validation.ValidateUpdate(old, job, runtime)
 	}
+
 	if w.Progress {
 		review = review.WithProgressChecks(old, job, runtime)
 	}
+
 	return review
 }
 
@@ -122,6 +131,7 @@ func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.Train
 	if cached != nil && len(review.Errors) == 0 {
 		return review, nil
 	}
+
 	live, err := w.getLiveRuntime(ctx, job)
 	switch {
 	case apierrors.IsForbidden(err): // The controller is not permitted to get the runtime.
@@ -132,15 +142,19 @@ func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.Train
 	case equality.Semantic.DeepEqual(live, cached):
 		return review, nil
 	}
+
 	return w.validateWithRuntime(nil, job, live), nil
 }
 
 // validateUpdate validates against the TrainJob's snapshot, or against its runtime if there is no snapshot yet. If neither can
 // be read, it validates without a runtime, so that users can still update the TrainJob. It returns an error only if ctx is done.
 func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.TrainJob) (validation.Review, error) {
-	if equality.Semantic.DeepEqual(old.Spec.RuntimePatches, job.Spec.RuntimePatches) && trainjob.IsQueued(old) == trainjob.IsQueued(job) {
+	samePatches := equality.Semantic.DeepEqual(old.Spec.RuntimePatches, job.Spec.RuntimePatches)
+	sameQueueing := trainjob.IsQueued(old) == trainjob.IsQueued(job)
+	if samePatches && sameQueueing {
 		return validation.ValidateUpdate(old, job, nil), nil // The JobSet is not re-rendered.
 	}
+
 	cm, err := w.Snapshots.ConfigMaps(job.Namespace).Get(runtimesnapshot.Name(job.Name))
 	if err == nil && trainjob.GetOwnership(job, cm) == trainjob.Owned {
 		if snapshot, err := runtimesnapshot.Decode(cm); err == nil {
@@ -149,16 +163,19 @@ func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.
 			}
 		}
 	}
+
 	live, err := w.getLiveSnapshot(ctx, job)
 	if errors.Is(err, errNoSnapshot) {
 		live, err = w.getLiveRuntime(ctx, job)
 	}
+
 	if ctx.Err() != nil {
 		return validation.Review{}, ctx.Err()
 	}
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to get runtime snapshot, validating the update without it", "trainJob", klog.KObj(job))
 	}
+
 	return w.validateWithRuntime(old, job, live), nil
 }
 
@@ -179,10 +196,12 @@ func (w *trainJobWebhook) getCachedRuntime(job *trainer.TrainJob) *runtimesnapsh
 func (w *trainJobWebhook) getLiveRuntime(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()
+
 	name := job.Spec.RuntimeRef.Name
 	if name == "" {
 		return nil, nil
 	}
+
 	if trainjob.RuntimeKind(job).Kind == trainer.TrainingRuntimeKind {
 		runtime, err := w.Trainer.TrainingRuntimes(job.Namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
@@ -190,10 +209,12 @@ func (w *trainJobWebhook) getLiveRuntime(ctx context.Context, job *trainer.Train
 		}
 		return runtimesnapshot.FromTrainingRuntime(runtime), nil
 	}
+
 	runtime, err := w.Trainer.ClusterTrainingRuntimes().Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return nil, ignoreNotFound(err)
 	}
+
 	return runtimesnapshot.FromClusterTrainingRuntime(runtime), nil
 }
 
@@ -201,6 +222,7 @@ func (w *trainJobWebhook) getLiveRuntime(ctx context.Context, job *trainer.Train
 func (w *trainJobWebhook) getLiveSnapshot(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()
+
 	cm, err := w.ConfigMaps.ConfigMaps(job.Namespace).Get(ctx, runtimesnapshot.Name(job.Name), metav1.GetOptions{})
 	if ignoreNotFound(err) != nil {
 		return nil, err
@@ -208,10 +230,12 @@ func (w *trainJobWebhook) getLiveSnapshot(ctx context.Context, job *trainer.Trai
 	if err != nil || trainjob.GetOwnership(job, cm) != trainjob.Owned {
 		return nil, errNoSnapshot
 	}
+
 	snapshot, err := runtimesnapshot.Decode(cm)
 	if err != nil {
 		return nil, nil // The controller reports a corrupt snapshot in the status.
 	}
+
 	return snapshot, nil
 }
 

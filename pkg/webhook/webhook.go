@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,7 +35,9 @@ const (
 )
 
 // Paths returns the paths of all webhooks.
-func Paths() []string { return []string{PathMutateTrainJob, PathValidateTrainJob, PathValidateRuntime} }
+func Paths() []string {
+	return []string{PathMutateTrainJob, PathValidateTrainJob, PathValidateRuntime}
+}
 
 // Config holds the dependencies of the webhooks.
 type Config struct {
@@ -59,12 +60,14 @@ type Config struct {
 func NewHandler(config Config) http.Handler {
 	jobs := &trainJobWebhook{Config: config}
 	limits := newLimits(maxConcurrentReviews, maxLargeBodies)
-	mux := http.NewServeMux()
-	for path, admit := range map[string]admitFunc{
+	webhooks := map[string]admitFunc{
 		PathMutateTrainJob:   jobs.mutate,
 		PathValidateTrainJob: jobs.validate,
 		PathValidateRuntime:  validateRuntime,
-	} {
+	}
+
+	mux := http.NewServeMux()
+	for path, admit := range webhooks {
 		mux.Handle("POST "+path, &handler{path: path, admit: admit, metrics: config.Metrics, limits: limits})
 	}
 	return mux
@@ -168,8 +171,14 @@ func onlySuspends(request *admissionv1.AdmissionRequest) bool {
 // toResponse converts a validation result to the return values of an admitFunc.
 func toResponse(kind string, obj metav1.Object, review validation.Review) (admissionv1.AdmissionResponse, error) {
 	response := admissionv1.AdmissionResponse{Warnings: review.Warnings}
-	if len(review.Errors) > 0 {
-		return response, apierrors.NewInvalid(trainer.Kind(kind), cmp.Or(obj.GetName(), obj.GetGenerateName()), review.Errors)
+	if len(review.Errors) == 0 {
+		return response, nil
 	}
-	return response, nil
+
+	name := obj.GetName()
+	if name == "" {
+		name = obj.GetGenerateName()
+	}
+
+	return response, apierrors.NewInvalid(trainer.Kind(kind), name, review.Errors)
 }
