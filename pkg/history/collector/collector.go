@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -83,15 +84,22 @@ type Collector struct {
 // New returns a Collector. Call Run to start it.
 func New(config Config) (*Collector, error) {
 	c := &Collector{
-		store: config.Store, clock: config.Clock, interval: config.Interval,
-		masker: masker{omitCommands: config.OmitCommands},
-		budget: newMemoryBudget(exemptBytesPerObject, maxNamespaceBytes), unownedBudget: newMemoryBudget(0, maxUnownedBytes),
-		owners: newOwnerIndex(), pending: map[types.UID]*pendingChange{},
-		events: config.Events, pendingEvents: make(chan struct{}, maxPendingEvents),
+		store:         config.Store,
+		clock:         config.Clock,
+		interval:      config.Interval,
+		masker:        masker{omitCommands: config.OmitCommands},
+		budget:        newMemoryBudget(exemptBytesPerObject, maxNamespaceBytes),
+		unownedBudget: newMemoryBudget(0, maxUnownedBytes),
+		owners:        newOwnerIndex(),
+		pending:       map[types.UID]*pendingChange{},
+		events:        config.Events,
+		pendingEvents: make(chan struct{}, maxPendingEvents),
 	}
+
 	if config.LogLines > 0 {
 		c.logs = newLogReader(config.Logs, config.LogLines, c.onLog)
 	}
+
 	return c, c.setupInformers(config.Informers)
 }
 
@@ -100,22 +108,26 @@ func (c *Collector) Ready() error {
 	if !c.hasSynced() {
 		return errors.New("informer caches have not synced yet")
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if !c.failingSince.IsZero() {
 		return fmt.Errorf("database writes have been failing since %s; see the logs for details", c.failingSince.UTC().Format(time.RFC3339))
 	}
+
 	return nil
 }
 
-func (c *Collector) onTrainJob(obj any, deleted bool) {
+func (c *Collector) onTrainJob(obj any, event watch.EventType) {
 	_, tombstone := obj.(cache.DeletedFinalStateUnknown)
 	job, ok := objectFromEvent(obj).(*trainer.TrainJob)
 	if !ok {
 		return
 	}
+
 	change := changeFromTrainJob(job)
-	if deleted {
+	if event == watch.Deleted {
 		now := c.clock.Now()
 		reason := deletionReason(job, now)
 		if tombstone {
@@ -123,12 +135,15 @@ func (c *Collector) onTrainJob(obj any, deleted bool) {
 		}
 		change.Summary.MarkDeleted(now, reason)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.owners.add(keyForObject(job), job.UID)
-	if deleted {
+	if event == watch.Deleted {
 		c.owners.markDeleted(keyForObject(job), c.clock.Now())
 	}
+
 	if recorded := job.Status.RuntimeSnapshot; recorded != nil {
 		key := objectKey{namespace: job.Namespace, uid: snapshotOwner(job.UID, recorded.Digest)}
 		// The snapshot is usually observed before the status update, and is buffered until the update arrives. Read it from
@@ -139,11 +154,13 @@ func (c *Collector) onTrainJob(obj any, deleted bool) {
 				c.add(job.Namespace, job.UID, &history.Change{Digest: s.digest, Snapshot: s.text})
 			}
 		}
+
 		// Mark the index entry as deleted so that it is removed after ownerGracePeriod. This leaves enough time for the
 		// informer to observe the snapshot.
 		c.owners.add(key, job.UID)
 		c.owners.markDeleted(key, c.clock.Now())
 	}
+
 	c.add(job.Namespace, job.UID, &change)
 }
 
@@ -151,38 +168,41 @@ func (c *Collector) onTrainJob(obj any, deleted bool) {
 // is included because a tenant can create a ConfigMap with any owner reference, but cannot write the TrainJob status.
 func snapshotOwner(job types.UID, digest string) types.UID { return job + "/" + types.UID(digest) }
 
-func (c *Collector) onJobSet(obj any, deleted bool) {
+func (c *Collector) onJobSet(obj any, event watch.EventType) {
 	if js, ok := objectFromEvent(obj).(*jobset.JobSet); ok {
-		c.onChild(js, ownerUID(js), deleted, &history.Change{JobSet: js})
+		c.onChild(js, ownerUID(js), event, &history.Change{JobSet: js})
 	}
 }
 
-func (c *Collector) onSnapshot(obj any, deleted bool) {
+func (c *Collector) onSnapshot(obj any, event watch.EventType) {
 	if s, ok := objectFromEvent(obj).(*snapshot); ok {
-		c.onChild(s, s.owner, deleted, &history.Change{Digest: s.digest, Snapshot: s.text})
+		c.onChild(s, s.owner, event, &history.Change{Digest: s.digest, Snapshot: s.text})
 	}
 }
 
-func (c *Collector) onJob(obj any, deleted bool) {
+func (c *Collector) onJob(obj any, event watch.EventType) {
 	if j, ok := objectFromEvent(obj).(*batchv1.Job); ok {
-		c.onChild(j, types.UID(j.Labels[jobset.JobSetUIDKey]), deleted, &history.Change{Jobs: []batchv1.Job{*j}})
+		c.onChild(j, types.UID(j.Labels[jobset.JobSetUIDKey]), event, &history.Change{Jobs: []batchv1.Job{*j}})
 	}
 }
 
-func (c *Collector) onPod(obj any, deleted bool) {
+func (c *Collector) onPod(obj any, event watch.EventType) {
 	p, ok := objectFromEvent(obj).(*corev1.Pod)
 	if !ok {
 		return
 	}
+
 	parent := types.UID(p.Labels[jobset.JobSetUIDKey])
+
 	c.mu.Lock()
 	// A pod can outlive the index entry of its JobSet, which a restart deletes without waiting for the pod to terminate.
 	if parent != "" && c.owners.jobs[keyForObject(p)] != nil {
 		parent = p.UID
 	}
 	c.mu.Unlock()
-	c.onChild(p, parent, deleted, &history.Change{Pods: []corev1.Pod{*p}})
-	if c.logs != nil && !deleted && p.Labels[jobset.JobSetUIDKey] != "" {
+
+	c.onChild(p, parent, event, &history.Change{Pods: []corev1.Pod{*p}})
+	if c.logs != nil && event != watch.Deleted && p.Labels[jobset.JobSetUIDKey] != "" {
 		c.logs.enqueueFailures(p)
 	}
 }
@@ -196,19 +216,23 @@ func (c *Collector) onLog(pod *corev1.Pod, log history.Log) {
 }
 
 // onChild looks up the TrainJob for parent and adds the child object's change to its history.
-func (c *Collector) onChild(object metav1.Object, parent types.UID, deleted bool, change *history.Change) {
+func (c *Collector) onChild(object metav1.Object, parent types.UID, event watch.EventType, change *history.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, key := c.clock.Now(), keyForObject(object)
-	if deleted {
+
+	now := c.clock.Now()
+	key := keyForObject(object)
+	if event == watch.Deleted {
 		c.owners.markDeleted(key, now) // Do this even if the object has been orphaned.
 	}
+
 	if parent == "" {
 		return // not owned by a TrainJob
 	}
+
 	c.owners.resolve(objectKey{namespace: key.namespace, uid: parent}, requester{id: string(key.uid)}, now, func(job types.UID) {
 		c.owners.add(key, job)
-		if deleted {
+		if event == watch.Deleted {
 			c.owners.markDeleted(key, now)
 		}
 		c.add(key.namespace, job, change)

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
@@ -149,11 +150,11 @@ func TestChildObservedBeforeOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.onEvent(event)
-	f.onPod(pod, false)
-	f.onJob(childJob, false)
-	f.onSnapshot(f.applyTransform(snapshot), false)
-	f.onJobSet(js, false)
-	f.onTrainJob(withSnapshotStatus(job, snapshot), false)
+	f.onPod(pod, watch.Modified)
+	f.onJob(childJob, watch.Modified)
+	f.onSnapshot(f.applyTransform(snapshot), watch.Modified)
+	f.onJobSet(js, watch.Modified)
+	f.onTrainJob(withSnapshotStatus(job, snapshot), watch.Modified)
 	record := f.flushAndGetRecord(job.UID)
 	if len(record.Events) != 1 || len(record.Pods) != 1 || len(record.Jobs) != 1 || record.JobSet == nil || record.Pods[0].Spec.NodeName != "gpu-1" {
 		t.Errorf("got record %+v, want one JobSet, one Job, one event and one pod on node gpu-1", record)
@@ -170,13 +171,13 @@ func TestChildEventsAfterDeletion(t *testing.T) {
 	f := newFixture(t)
 	job := builders.TrainJob("a")
 	js, childJob, pod, _ := childObjects(job)
-	f.onTrainJob(job, false)
-	f.onJobSet(js, false)
-	f.onJob(childJob, false)
-	f.onTrainJob(job, true)
-	f.onJobSet(js, true)
-	f.onPod(pod, false)
-	f.onPod(pod, true)
+	f.onTrainJob(job, watch.Modified)
+	f.onJobSet(js, watch.Modified)
+	f.onJob(childJob, watch.Modified)
+	f.onTrainJob(job, watch.Deleted)
+	f.onJobSet(js, watch.Deleted)
+	f.onPod(pod, watch.Modified)
+	f.onPod(pod, watch.Deleted)
 	record := f.flushAndGetRecord(job.UID)
 	if len(record.Pods) != 1 || record.DeletionReason != history.DeletionReasonRequested || !record.Deleted.Equal(f.clock.Now()) {
 		t.Errorf("got record %+v, want a deleted TrainJob with one pod", record)
@@ -211,8 +212,8 @@ func TestDeletionReason(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.onTrainJob(c.job, false)
-			f.onTrainJob(c.deleteEvent(c.job), true)
+			f.onTrainJob(c.job, watch.Modified)
+			f.onTrainJob(c.deleteEvent(c.job), watch.Deleted)
 			if got := f.flushAndGetRecord(c.job.UID).DeletionReason; got != c.want {
 				t.Errorf("got deletion reason %q, want %q", got, c.want)
 			}
@@ -223,7 +224,7 @@ func TestDeletionReason(t *testing.T) {
 func TestTransitionsFromConditions(t *testing.T) {
 	f := newFixture(t)
 	job := builders.TrainJob("a", builders.Condition("Complete", "JobsCompleted", builders.Time(9)))
-	f.onTrainJob(job, false)
+	f.onTrainJob(job, watch.Modified)
 	record := f.flushAndGetRecord(job.UID)
 	if record.State != trainer.TrainJobComplete || len(record.Transitions) != 1 || !record.Transitions[0].Time.Equal(builders.Time(9)) {
 		t.Errorf("got state %s and transitions %+v, want Complete and one transition", record.State, record.Transitions)
@@ -235,14 +236,14 @@ func TestRetryAfterWriteError(t *testing.T) {
 	f.store.writeErr = errors.New("disk full")
 	job := builders.TrainJob("a")
 	setVersion(job, 1)
-	f.onTrainJob(job, false)
+	f.onTrainJob(job, watch.Modified)
 	if err := f.flush(t.Context()); !errors.Is(err, f.store.writeErr) {
 		t.Fatal(err)
 	}
 	later := job.DeepCopy()
 	setVersion(later, 2)
 	builders.State(trainer.TrainJobFailed, "DeadlineExceeded", builders.Time(60))(later)
-	f.onTrainJob(later, false)
+	f.onTrainJob(later, watch.Modified)
 	if err := f.flush(t.Context()); !errors.Is(err, f.store.writeErr) {
 		t.Fatal(err)
 	}
@@ -257,9 +258,13 @@ func TestPendingChangesLimit(t *testing.T) {
 	f.store.writeErr = errors.New("disk full")
 	other := builders.TrainJob("other")
 	other.Namespace = "other"
-	f.onTrainJob(other, false)
+	f.onTrainJob(other, watch.Modified)
 	for i := range maxPending + 100 {
-		f.onTrainJob(builders.TrainJob(fmt.Sprintf("job-%d", i)), i < 10)
+		event := watch.Added
+		if i < 10 {
+			event = watch.Deleted
+		}
+		f.onTrainJob(builders.TrainJob(fmt.Sprintf("job-%d", i)), event)
 	}
 	if err := f.flush(t.Context()); !errors.Is(err, f.store.writeErr) {
 		t.Fatal(err)
@@ -289,8 +294,8 @@ func TestProgressHistory(t *testing.T) {
 		percent := i * 10
 		job.Status.TrainerStatus = &trainer.TrainerStatus{ProgressPercentage: &percent, LastUpdatedTime: metav1.NewTime(builders.Time(int(i))),
 			Metrics: []trainer.Metric{{Name: "loss", Value: strings.Repeat("1", int(i)+1)}}}
-		f.onTrainJob(job, false)
-		f.onTrainJob(job, false)
+		f.onTrainJob(job, watch.Modified)
+		f.onTrainJob(job, watch.Modified)
 	}
 	record := f.flushAndGetRecord(job.UID)
 	if len(record.ProgressHistory) != 3 || *record.ProgressHistory[2].Percentage != 20 ||

@@ -44,14 +44,18 @@ func (c *Collector) watchEvents(ctx context.Context, selector fields.Set) {
 // receiveEvents records the events from w until w is closed or ctx is canceled. Expired events remain in the history.
 func (c *Collector) receiveEvents(ctx context.Context, w watch.Interface) {
 	defer w.Stop()
+
 	for change := range w.ResultChan() {
-		if e, ok := change.Object.(*corev1.Event); ok && change.Type != watch.Deleted {
-			c.onEvent(trimEvent(e))
-			select {
-			case c.pendingEvents <- struct{}{}:
-			case <-ctx.Done():
-				return
-			}
+		e, ok := change.Object.(*corev1.Event)
+		if !ok || change.Type == watch.Deleted {
+			continue
+		}
+
+		c.onEvent(trimEvent(e))
+		select {
+		case c.pendingEvents <- struct{}{}:
+		case <-ctx.Done():
+			return
 		}
 	}
 }
@@ -59,6 +63,7 @@ func (c *Collector) receiveEvents(ctx context.Context, w watch.Interface) {
 func (c *Collector) onEvent(e *corev1.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	involved := objectKey{namespace: e.Namespace, uid: e.InvolvedObject.UID}
 	c.owners.resolve(involved, requester{id: string(e.UID), event: true}, c.clock.Now(), func(job types.UID) {
 		c.add(e.Namespace, job, &history.Change{Events: []corev1.Event{*e}})

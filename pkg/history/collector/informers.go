@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 	batchinformers "k8s.io/client-go/informers/batch/v1"
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/tools/cache"
@@ -55,25 +56,29 @@ func (c *Collector) setupInformers(informers Informers) error {
 }
 
 // watch registers handle for all add, update and delete notifications of an informer.
-func (c *Collector) watch(i cache.SharedIndexInformer, handle func(obj any, deleted bool)) error {
+func (c *Collector) watch(i cache.SharedIndexInformer, handle func(obj any, event watch.EventType)) error {
 	onDelete := func(obj any) {
 		if object := objectFromEvent(obj); object != nil {
 			c.budget.markDeleted(object.GetUID(), c.clock.Now())
 			c.unownedBudget.markDeleted(object.GetUID(), c.clock.Now())
 		}
-		handle(obj, true)
+		handle(obj, watch.Deleted)
 	}
+
 	_, err := i.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc: func(obj any) { handle(obj, false) },
+		AddFunc: func(obj any) { handle(obj, watch.Added) },
 		UpdateFunc: func(before, after any) {
 			// After a relist, an object that was deleted and recreated appears as an update.
-			if a, b := objectFromEvent(before), objectFromEvent(after); a != nil && b != nil && a.GetUID() != b.GetUID() {
+			old := objectFromEvent(before)
+			current := objectFromEvent(after)
+			if old != nil && current != nil && old.GetUID() != current.GetUID() {
 				onDelete(cache.DeletedFinalStateUnknown{Obj: before})
 			}
-			handle(after, false)
+			handle(after, watch.Modified)
 		},
 		DeleteFunc: onDelete,
 	})
+
 	return err
 }
 
@@ -88,5 +93,5 @@ func objectFromEvent(obj any) metav1.Object {
 
 type informerWithHandler struct {
 	cache.SharedIndexInformer
-	handle func(obj any, deleted bool)
+	handle func(obj any, event watch.EventType)
 }

@@ -60,9 +60,9 @@ func TestReplacedSnapshot(t *testing.T) {
 				f := newFixture(t)
 				for _, object := range objects {
 					if cm, ok := object.(*corev1.ConfigMap); ok {
-						f.onSnapshot(f.applyTransform(cm), false)
+						f.onSnapshot(f.applyTransform(cm), watch.Modified)
 					} else {
-						f.onTrainJob(object, false)
+						f.onTrainJob(object, watch.Modified)
 					}
 					if flushEach {
 						f.flushAndGetRecord(job.UID)
@@ -80,19 +80,19 @@ func TestReferencesAcrossNamespaces(t *testing.T) {
 	f := newFixture(t)
 	victim := builders.TrainJob("victim")
 	js, childJob, pod, event := childObjects(victim)
-	f.onTrainJob(victim, false)
-	f.onJobSet(js.DeepCopy(), false)
+	f.onTrainJob(victim, watch.Modified)
+	f.onJobSet(js.DeepCopy(), watch.Modified)
 	event.InvolvedObject.UID, js.Name = victim.UID, "forged"
 	forgedSnapshot := makeSnapshot(victim, "image: forged")
-	f.onTrainJob(withSnapshotStatus(victim, forgedSnapshot), false) // the digest also matches
+	f.onTrainJob(withSnapshotStatus(victim, forgedSnapshot), watch.Modified) // the digest also matches
 	for _, object := range []metav1.Object{js, childJob, pod, event, forgedSnapshot} {
 		object.SetNamespace("attacker")
 	}
-	f.onJobSet(f.applyTransform(js), false)
-	f.onJob(f.applyTransform(childJob), false)
-	f.onPod(f.applyTransform(pod), false)
+	f.onJobSet(f.applyTransform(js), watch.Modified)
+	f.onJob(f.applyTransform(childJob), watch.Modified)
+	f.onPod(f.applyTransform(pod), watch.Modified)
 	f.onEvent(event)
-	f.onSnapshot(f.applyTransform(forgedSnapshot), false)
+	f.onSnapshot(f.applyTransform(forgedSnapshot), watch.Modified)
 	if r := f.flushAndGetRecord(victim.UID); r.JobSet.Name != victim.Name || len(r.Jobs)+len(r.Pods)+len(r.Events)+len(r.Snapshot) > 0 {
 		t.Errorf("got record %+v, want no objects from other namespaces", r)
 	}
@@ -105,7 +105,7 @@ func TestDeferredLookupIsolation(t *testing.T) {
 		uid := types.UID(fmt.Sprint(i))
 		f.onPod(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{
 			Namespace: "attacker", UID: uid, Labels: map[string]string{jobset.JobSetUIDKey: string(uid)},
-		}}, false)
+		}}, watch.Modified)
 		f.onEvent(&corev1.Event{
 			ObjectMeta: metav1.ObjectMeta{Namespace: job.Namespace, UID: uid}, InvolvedObject: corev1.ObjectReference{UID: uid},
 		})
@@ -114,9 +114,9 @@ func TestDeferredLookupIsolation(t *testing.T) {
 		t.Errorf("got %d deferred owner lookups, want %d", n, want)
 	}
 	js, _, pod, _ := childObjects(job)
-	f.onPod(pod, false)
-	f.onJobSet(js, false)
-	f.onTrainJob(job, false)
+	f.onPod(pod, watch.Modified)
+	f.onJobSet(js, watch.Modified)
+	f.onTrainJob(job, watch.Modified)
 	if pods := f.flushAndGetRecord(job.UID).Pods; len(pods) != 1 {
 		t.Errorf("got %d pods, want 1", len(pods))
 	}
@@ -130,7 +130,7 @@ func TestEventBufferLimit(t *testing.T) {
 	f := newFixture(t)
 	f.pendingEvents = make(chan struct{}, limit)
 	job := builders.TrainJob("a")
-	f.onTrainJob(job, false)
+	f.onTrainJob(job, watch.Modified)
 	w := watch.NewFakeWithChanSize(sent, false)
 	for i := range sent {
 		w.Add(&corev1.Event{
@@ -196,7 +196,7 @@ func TestCachedObjectSize(t *testing.T) {
 			t.Errorf("%s ConfigMap: got %d bytes of data in the cache, want none", name, size)
 		}
 	}
-	f.onTrainJob(f.applyTransform(job), false)
+	f.onTrainJob(f.applyTransform(job), watch.Modified)
 	if r := f.flushAndGetRecord(job.UID); r.State != trainer.TrainJobFailed || r.Finished.IsZero() || r.Job.Annotations[annotationTruncated] == "" {
 		t.Errorf("got %+v with annotations %v, want a failed TrainJob that is marked as truncated", r.Summary, r.Job.Annotations)
 	}
@@ -235,8 +235,8 @@ func TestRejectedChangeIsNotRetried(t *testing.T) {
 	invalid.Status.TrainerStatus = &trainer.TrainerStatus{LastUpdatedTime: metav1.Date(10000, time.January, 1, 11, 59, 59, 0, time.UTC)}
 	counter := metrics.Dropped.WithLabelValues(invalid.Namespace, metrics.ReasonInvalid)
 	before, _ := testutil.GetCounterMetricValue(counter)
-	f.onTrainJob(invalid, false)
-	f.onTrainJob(valid, false)
+	f.onTrainJob(invalid, watch.Modified)
+	f.onTrainJob(valid, watch.Modified)
 	f.flushAndGetRecord(valid.UID)
 	if after, err := testutil.GetCounterMetricValue(counter); after != before+1 || err != nil || len(f.pending) > 0 {
 		t.Errorf("got %v dropped updates (error: %v) and %d pending changes, want 1 and 0", after-before, err, len(f.pending))
@@ -259,7 +259,7 @@ func TestRecordNamespaceUID(t *testing.T) {
 			f := newFixture(t)
 			job := builders.TrainJob("a")
 			job.Namespace = "team"
-			f.onTrainJob(job, false)
+			f.onTrainJob(job, watch.Modified)
 			if err := f.flush(t.Context()); err != nil {
 				t.Fatal(err)
 			}

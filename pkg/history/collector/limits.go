@@ -49,8 +49,11 @@ type objectUsage struct {
 
 func newMemoryBudget(exempt, limit int) *memoryBudget {
 	return &memoryBudget{
-		exempt: exempt, limit: limit,
-		used: map[string]int{}, limiters: map[string]*rate.Limiter{}, usages: map[types.UID]*objectUsage{},
+		exempt:   exempt,
+		limit:    limit,
+		used:     map[string]int{},
+		limiters: map[string]*rate.Limiter{},
+		usages:   map[types.UID]*objectUsage{},
 	}
 }
 
@@ -61,12 +64,15 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 		metrics.Dropped.WithLabelValues(namespace, metrics.ReasonTooLarge).Inc()
 		return false
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	c := b.usages[object.GetUID()]
 	if c == nil {
 		c = &objectUsage{namespace: namespace, version: object.GetResourceVersion()}
 	}
+
 	// The recorded usage never decreases, because a buffer may still hold an earlier, larger version of the object.
 	extra := size - b.exempt - c.bytes
 	if extra <= 0 {
@@ -76,9 +82,11 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 		metrics.Dropped.WithLabelValues(namespace, metrics.ReasonMemoryLimit).Inc()
 		return false
 	}
+
 	c.bytes += extra
 	b.used[namespace] += extra
 	b.usages[object.GetUID()] = c
+
 	return true
 }
 
@@ -88,17 +96,21 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 func (b *memoryBudget) allowMasking(object metav1.Object, size int, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	c := b.usages[object.GetUID()]
 	if c == nil || size <= exemptBytesPerObject || c.version == object.GetResourceVersion() {
 		return true
 	}
+
 	if b.limiters[c.namespace] == nil {
 		b.limiters[c.namespace] = rate.NewLimiter(maskBytesPerSecond, maskBurstBytes)
 	}
+
 	if !b.limiters[c.namespace].AllowN(now, size-exemptBytesPerObject) {
 		metrics.Dropped.WithLabelValues(c.namespace, metrics.ReasonRateLimit).Inc()
 		return false
 	}
+
 	c.version = object.GetResourceVersion()
 	return true
 }
@@ -116,12 +128,15 @@ func (b *memoryBudget) markDeleted(uid types.UID, now time.Time) {
 func (b *memoryBudget) release(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	for uid, c := range b.usages {
 		if c.deletedAt.IsZero() || now.Sub(c.deletedAt) <= ownerGracePeriod {
 			continue
 		}
+
 		delete(b.usages, uid)
-		if b.used[c.namespace] -= c.bytes; b.used[c.namespace] == 0 {
+		b.used[c.namespace] -= c.bytes
+		if b.used[c.namespace] == 0 {
 			delete(b.used, c.namespace)
 			delete(b.limiters, c.namespace)
 		}

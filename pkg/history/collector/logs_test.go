@@ -12,6 +12,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
@@ -75,12 +76,12 @@ func TestFetchLogsOnRestart(t *testing.T) {
 	js, _, pod, _ := childObjects(job)
 	pod.Name = "a"
 	f.logs = newLogReader(newLogClient(t), 100, f.onLog)
-	f.onTrainJob(job, false)
-	f.onJobSet(js, false)
+	f.onTrainJob(job, watch.Modified)
+	f.onJobSet(js, watch.Modified)
 	for restarts := range int32(3) {
 		pod = pod.DeepCopy()
 		pod.Status.ContainerStatuses[0].RestartCount = restarts
-		f.onPod(pod, false)
+		f.onPod(pod, watch.Modified)
 		f.logs.fetch(t.Context(), <-f.logs.queue)
 		if logs := f.flushAndGetRecord(job.UID).Logs; len(logs) != int(restarts)+1 || logs[restarts].RestartCount != restarts {
 			t.Fatalf("got %d logs after %d restarts, want one for each failure, in order", len(logs), restarts)

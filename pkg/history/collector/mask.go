@@ -33,6 +33,7 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 		changed = changed || ok
 		return element
 	}
+
 	switch v := value.(type) {
 	case string:
 		text := redact.MaskSecrets(v)
@@ -47,9 +48,11 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 			v[key] = maskChild(key, element, m.isSecretEntry(field, name, key, text))
 		}
 	case []any:
-		if m.omitCommands && (field == "command" || field == "args") && len(v) > 0 {
+		isCommand := field == "command" || field == "args"
+		if m.omitCommands && isCommand && len(v) > 0 {
 			return []any{redact.MaskedValue}, len(v) > 1 || v[0] != redact.MaskedValue
 		}
+
 		previous := ""
 		for i, element := range v {
 			text, _ := element.(string)
@@ -57,6 +60,7 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 			previous = text
 		}
 	}
+
 	return value, changed
 }
 
@@ -69,9 +73,11 @@ func (m masker) isSecretEntry(field, name, key, text string) bool {
 			return true
 		}
 	}
+
 	if field == "annotations" {
 		return key == corev1.LastAppliedConfigAnnotation || redact.IsSecret(path.Base(key), text)
 	}
+
 	return false
 }
 
@@ -87,12 +93,15 @@ func maskObject[T any](m masker, object *T) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var value any
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber() // float64 would lose precision on large integers
+
 	if err := decoder.Decode(&value); err != nil {
 		return nil, err
 	}
+
 	value, found := m.mask("", value)
 	if !found {
 		return object, nil
@@ -100,6 +109,7 @@ func maskObject[T any](m masker, object *T) (*T, error) {
 	if text, err = json.Marshal(value); err != nil {
 		return nil, err
 	}
+
 	clean := new(T)
 	return clean, json.Unmarshal(text, clean)
 }
@@ -114,17 +124,21 @@ func (m masker) maskYAML(document string) string {
 	if kind := root["kind"]; m.omitCommands && kind != trainer.TrainingRuntimeKind && kind != trainer.ClusterTrainingRuntimeKind {
 		return "" // an external runtime can have commands in any field
 	}
+
 	value, found := m.mask("", root)
 	if !found {
 		return document
 	}
+
 	marshal := yaml.Marshal
 	if untrusted.IsTooDeep(value) {
 		marshal = json.Marshal
 	}
+
 	text, err := marshal(value)
 	if err != nil {
 		return ""
 	}
+
 	return string(text)
 }

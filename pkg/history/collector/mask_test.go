@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -66,7 +67,7 @@ func TestMetricsAreNotMasked(t *testing.T) {
 		LastUpdatedTime: metav1.NewTime(builders.Time(1)),
 		Metrics:         []trainer.Metric{{Name: "mean_token_accuracy", Value: "0.71"}, {Name: "secret_recall", Value: "high"}},
 	}
-	f.onTrainJob(f.applyTransform(job), false)
+	f.onTrainJob(f.applyTransform(job), watch.Modified)
 	want := map[string]string{"mean_token_accuracy": "0.71", "secret_recall": "high"}
 	if diff := cmp.Diff(want, f.flushAndGetRecord(job.UID).ProgressHistory[0].Metrics); diff != "" {
 		t.Errorf("unexpected metrics (-want +got):\n%s", diff)
@@ -82,8 +83,8 @@ func TestOmitCommands(t *testing.T) {
 	job.Spec.Initializer = &trainer.Initializer{Model: &trainer.ModelInitializer{Env: []corev1.EnvVar{{Name: "A", Value: "private"}}}}
 	const container = "{image: torch, args: [private], env: [{name: B, value: private}], livenessProbe: {exec: {command: [private]}}}"
 	cm := makeSnapshot(job, "kind: TrainingRuntime\nspec: {containers: ["+container+"]}")
-	f.onTrainJob(f.applyTransform(withSnapshotStatus(job, cm)), false)
-	f.onSnapshot(f.applyTransform(cm), false)
+	f.onTrainJob(f.applyTransform(withSnapshotStatus(job, cm)), watch.Modified)
+	f.onSnapshot(f.applyTransform(cm), watch.Modified)
 	record := f.flushAndGetRecord(job.UID)
 	text, err := yaml.Marshal(record)
 	if err != nil || strings.Contains(string(text), "private") {

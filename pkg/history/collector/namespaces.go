@@ -30,11 +30,16 @@ func (c *Collector) NamespaceUID(name string) types.UID {
 func (c *Collector) namespaceUIDForJob(job *trainer.TrainJob) types.UID {
 	created := job.CreationTimestamp.Time
 	namespace, err := c.namespaceLister.Get(job.Namespace)
-	if err != nil || created.Add(maxClockSkew).Before(namespace.CreationTimestamp.Time) {
+	if err != nil {
 		return ""
 	}
-	if deleted := namespace.DeletionTimestamp; deleted != nil && created.After(deleted.Add(maxClockSkew)) {
+
+	deleted := namespace.DeletionTimestamp
+	isNewer := created.Add(maxClockSkew).Before(namespace.CreationTimestamp.Time)
+	wasDeleted := deleted != nil && created.After(deleted.Add(maxClockSkew))
+	if isNewer || wasDeleted {
 		return ""
 	}
+
 	return namespace.UID
 }

@@ -65,7 +65,11 @@ const (
 )
 
 func newOwnerIndex() *ownerIndex {
-	return &ownerIndex{jobs: map[objectKey]*ownerEntry{}, waiting: map[objectKey]*deferredLookups{}, counts: map[lookupGroup]int{}}
+	return &ownerIndex{
+		jobs:    map[objectKey]*ownerEntry{},
+		waiting: map[objectKey]*deferredLookups{},
+		counts:  map[lookupGroup]int{},
+	}
 }
 
 // add records that object belongs to job and runs the lookups that were waiting for object.
@@ -74,6 +78,7 @@ func (idx *ownerIndex) add(object objectKey, job types.UID) {
 		m.deletedAt = time.Time{}
 		return
 	}
+
 	idx.jobs[object] = &ownerEntry{job: job}
 	if o := idx.waiting[object]; o != nil {
 		idx.forget(object)
@@ -90,21 +95,27 @@ func (idx *ownerIndex) resolve(object objectKey, from requester, now time.Time, 
 		notify(m.job)
 		return
 	}
+
 	o := idx.waiting[object]
 	if o == nil {
 		o = &deferredLookups{since: now, callbacks: map[requester]func(types.UID){}}
 	}
+
 	if o.callbacks[from] == nil {
-		group, limit := lookupGroup{namespace: object.namespace, events: from.event}, maxDeferredLookups
+		group := lookupGroup{namespace: object.namespace, events: from.event}
+		limit := maxDeferredLookups
 		if from.event {
 			limit = maxDeferredEvents
 		}
+
 		if idx.counts[group] >= limit {
 			metrics.Dropped.WithLabelValues(object.namespace, metrics.ReasonMemoryLimit).Inc()
 			return
 		}
+
 		idx.counts[group]++
 	}
+
 	o.callbacks[from] = notify
 	idx.waiting[object] = o
 }
@@ -113,7 +124,8 @@ func (idx *ownerIndex) resolve(object objectKey, from requester, now time.Time, 
 func (idx *ownerIndex) forget(object objectKey) {
 	for from := range idx.waiting[object].callbacks {
 		group := lookupGroup{namespace: object.namespace, events: from.event}
-		if idx.counts[group]--; idx.counts[group] == 0 {
+		idx.counts[group]--
+		if idx.counts[group] == 0 {
 			delete(idx.counts, group)
 		}
 	}
@@ -133,6 +145,7 @@ func (idx *ownerIndex) expire(now time.Time) {
 			delete(idx.jobs, object)
 		}
 	}
+
 	for object, o := range idx.waiting {
 		if now.Sub(o.since) > ownerGracePeriod {
 			idx.forget(object)

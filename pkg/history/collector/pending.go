@@ -26,15 +26,24 @@ type pendingChange struct {
 
 // add merges c into p.
 func (p *pendingChange) add(c *history.Change) {
-	if c.Snapshot != "" && (p.Snapshot == "" || p.Summary.Started.IsZero()) { // The snapshot is immutable once the TrainJob starts.
-		p.Snapshot, p.Digest = c.Snapshot, c.Digest
+	// The snapshot is immutable once the TrainJob starts.
+	snapshotIsFinal := p.Snapshot != "" && !p.Summary.Started.IsZero()
+	if c.Snapshot != "" && !snapshotIsFinal {
+		p.Snapshot = c.Snapshot
+		p.Digest = c.Digest
 	}
-	if c.Job != nil && !(p.Job != nil && isOlder(c.Job, p.Job)) {
-		p.Job, p.Summary = c.Job, c.Summary
+
+	jobIsStale := c.Job != nil && p.Job != nil && isOlder(c.Job, p.Job)
+	if c.Job != nil && !jobIsStale {
+		p.Job = c.Job
+		p.Summary = c.Summary
 	}
-	if c.JobSet != nil && !(p.JobSet != nil && isOlder(c.JobSet, p.JobSet)) {
+
+	jobSetIsStale := c.JobSet != nil && p.JobSet != nil && isOlder(c.JobSet, p.JobSet)
+	if c.JobSet != nil && !jobSetIsStale {
 		p.JobSet = c.JobSet
 	}
+
 	for _, t := range c.Transitions {
 		same := func(o history.Transition) bool {
 			return o.Time.Equal(t.Time) && o.Attempt == t.Attempt && o.State == t.State && o.Reason == t.Reason
@@ -45,12 +54,14 @@ func (p *pendingChange) add(c *history.Change) {
 			p.Transitions = append(p.Transitions, t)
 		}
 	}
+
 	p.Logs = append(p.Logs, c.Logs...)
 	for _, point := range c.ProgressHistory {
 		if n := len(p.ProgressHistory); n == 0 || !p.ProgressHistory[n-1].Time.Equal(point.Time) {
 			p.ProgressHistory = append(p.ProgressHistory, point)
 		}
 	}
+
 	putIfNewer(&p.jobs, c.Jobs)
 	putIfNewer(&p.pods, c.Pods)
 	putIfNewer(&p.events, c.Events)
@@ -69,6 +80,7 @@ func putIfNewer[T any, O interface {
 	if *dst == nil && len(objects) > 0 {
 		*dst = map[types.UID]O{}
 	}
+
 	for i := range objects {
 		o := O(&objects[i])
 		if existing, found := (*dst)[o.GetUID()]; !found || !isOlder(o, existing) {
@@ -86,7 +98,9 @@ func isOlder(a, b metav1.Object) bool {
 // toChange returns the accumulated updates as a single history.Change.
 func (p *pendingChange) toChange() history.Change {
 	c := p.Change
-	c.Jobs, c.Pods, c.Events = sortedValues(p.jobs), sortedValues(p.pods), sortedValues(p.events)
+	c.Jobs = sortedValues(p.jobs)
+	c.Pods = sortedValues(p.pods)
+	c.Events = sortedValues(p.events)
 	return c
 }
 

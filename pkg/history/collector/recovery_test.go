@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -25,7 +26,7 @@ func TestProgressTimeUpdateDoesNotRecordTransition(t *testing.T) {
 		job = job.DeepCopy()
 		setVersion(job, i+1)
 		job.Status.LastProgressTime = new(metav1.NewTime(builders.Time(i)))
-		f.onTrainJob(job, false)
+		f.onTrainJob(job, watch.Modified)
 		if record := f.flushAndGetRecord(job.UID); len(record.Transitions) != 1 || len(record.ProgressHistory) != 0 {
 			t.Fatalf("got transitions %+v and progress %+v, want one transition", record.Transitions, record.ProgressHistory)
 		}
@@ -39,7 +40,7 @@ func TestTerminationMessageMasking(t *testing.T) {
 	job.Status.LastFailure = &trainer.Failure{Message: message}
 	job.Status.Training = &trainer.TrainingStatus{Stall: &trainer.Stall{Message: message}}
 	f := newFixture(t)
-	f.onTrainJob(f.applyTransform(job), false)
+	f.onTrainJob(f.applyTransform(job), watch.Modified)
 	record := f.flushAndGetRecord(job.UID)
 	stored, err := json.Marshal(record)
 	if err != nil || strings.Contains(string(stored), "hunter2") || record.Job.Status.LastFailure.Message != "ValueError: HF_TOKEN=(masked)" {
@@ -54,7 +55,7 @@ func TestAllAttemptsAreRecorded(t *testing.T) {
 			f := newFixture(t)
 			f.logs = newLogReader(newLogClient(t), 100, f.onLog)
 			job := builders.TrainJob("a", builders.State(trainer.TrainJobPending, trainer.ReasonRestarting, builders.Epoch))
-			f.onTrainJob(job, false)
+			f.onTrainJob(job, watch.Modified)
 			for _, attempt := range []int32{9, 10} {
 				js, childJob, pod, _ := childObjects(job)
 				js.UID, childJob.UID, pod.UID = uuid.NewUUID(), uuid.NewUUID(), uuid.NewUUID()
@@ -64,11 +65,11 @@ func TestAllAttemptsAreRecorded(t *testing.T) {
 				job.Status.Restarts, job.Status.LastFailure = attempt, &trainer.Failure{Pod: pod.Name, Attempt: attempt}
 				setVersion(job, int(attempt))
 				setVersion(js, int(attempt))
-				f.onJobSet(f.applyTransform(js), false)
-				f.onJob(f.applyTransform(childJob), false)
-				f.onPod(f.applyTransform(pod), false)
-				f.onTrainJob(f.applyTransform(job), false)
-				f.onJobSet(f.applyTransform(js), true)
+				f.onJobSet(f.applyTransform(js), watch.Modified)
+				f.onJob(f.applyTransform(childJob), watch.Modified)
+				f.onPod(f.applyTransform(pod), watch.Modified)
+				f.onTrainJob(f.applyTransform(job), watch.Modified)
+				f.onJobSet(f.applyTransform(js), watch.Deleted)
 				if request := <-f.logs.queue; request.log.Attempt != attempt {
 					t.Errorf("got a log request for attempt %d, want %d", request.log.Attempt, attempt)
 				}
@@ -97,16 +98,16 @@ func TestPodExitsLongAfterItsJobSetWasDeleted(t *testing.T) {
 	f := newFixture(t)
 	job := builders.TrainJob("a")
 	js, _, pod, _ := childObjects(job)
-	f.onTrainJob(job, false)
-	f.onJobSet(js, false)
-	f.onPod(pod, false)
-	f.onJobSet(js, true)
+	f.onTrainJob(job, watch.Modified)
+	f.onJobSet(js, watch.Modified)
+	f.onPod(pod, watch.Modified)
+	f.onJobSet(js, watch.Deleted)
 	f.clock.Step(2 * ownerGracePeriod)
 	f.flushAndGetRecord(job.UID)
 
 	pod = pod.DeepCopy()
 	pod.Status.Phase = corev1.PodFailed
-	f.onPod(pod, true)
+	f.onPod(pod, watch.Deleted)
 	if pods := f.flushAndGetRecord(job.UID).Pods; len(pods) != 1 || pods[0].Status.Phase != corev1.PodFailed {
 		t.Errorf("got pods %+v, want the final status of the pod", pods)
 	}

@@ -16,6 +16,7 @@ func changeFromTrainJob(job *trainer.TrainJob) history.Change {
 	if current := inspect.CurrentTransition(job); !current.Time.IsZero() {
 		change.Transitions = []history.Transition{current}
 	}
+
 	if progress := status.TrainerStatus; progress != nil && !progress.LastUpdatedTime.IsZero() {
 		point := history.ProgressPoint{Time: progress.LastUpdatedTime.Time, Percentage: progress.ProgressPercentage}
 		for _, m := range progress.Metrics {
@@ -26,6 +27,7 @@ func changeFromTrainJob(job *trainer.TrainJob) history.Change {
 		}
 		change.ProgressHistory = []history.ProgressPoint{point}
 	}
+
 	return change
 }
 

@@ -35,25 +35,9 @@ func (c *Collector) trim(obj any) any {
 	case *corev1.Namespace:
 		return &corev1.Namespace{ObjectMeta: identityMeta(&o.ObjectMeta)}
 	case *trainer.TrainJob:
-		// Check the size before masking, which is slow for large objects, and again afterward, because masking can increase it.
-		if size := untrusted.Size(informers.Strip(o)); c.budget.admit(o, size) {
-			if masked, err := c.maskTrainJob(o, size); err == nil && c.budget.admit(masked, untrusted.Size(masked)) {
-				return masked
-			}
-		}
-		return summarizeTrainJob(o)
+		return c.trimTrainJob(o)
 	case *jobset.JobSet:
-		js := informers.TrimJobSet(o)
-		js.Spec = jobset.JobSetSpec{Suspend: js.Spec.Suspend}
-		if size := untrusted.Size(js); ownerUID(js) != "" && c.budget.admit(js, size) {
-			if !c.budget.allowMasking(js, size, c.clock.Now()) {
-				js.ObjectMeta = trimMeta(&js.ObjectMeta) // keep the status, which tenants cannot write
-			}
-			if masked, err := maskObject(c.masker, js); err == nil && c.budget.admit(masked, untrusted.Size(masked)) {
-				return masked
-			}
-		}
-		return &jobset.JobSet{ObjectMeta: trimMeta(&js.ObjectMeta)}
+		return c.trimJobSet(o)
 	case *corev1.ConfigMap:
 		return c.trimSnapshot(o)
 	case *batchv1.Job:
@@ -67,7 +51,44 @@ func (c *Collector) trim(obj any) any {
 		}
 		return &corev1.Pod{ObjectMeta: identityMeta(&o.ObjectMeta)}
 	}
+
 	return obj
+}
+
+func (c *Collector) trimTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
+	// Check the size before masking, which is slow for large objects, and again afterward, because masking can increase it.
+	size := untrusted.Size(informers.Strip(job))
+	if !c.budget.admit(job, size) {
+		return summarizeTrainJob(job)
+	}
+
+	masked, err := c.maskTrainJob(job, size)
+	if err != nil || !c.budget.admit(masked, untrusted.Size(masked)) {
+		return summarizeTrainJob(job)
+	}
+
+	return masked
+}
+
+func (c *Collector) trimJobSet(full *jobset.JobSet) *jobset.JobSet {
+	js := informers.TrimJobSet(full)
+	js.Spec = jobset.JobSetSpec{Suspend: js.Spec.Suspend}
+
+	size := untrusted.Size(js)
+	if ownerUID(js) == "" || !c.budget.admit(js, size) {
+		return &jobset.JobSet{ObjectMeta: trimMeta(&js.ObjectMeta)}
+	}
+
+	if !c.budget.allowMasking(js, size, c.clock.Now()) {
+		js.ObjectMeta = trimMeta(&js.ObjectMeta) // keep the status, which tenants cannot write
+	}
+
+	masked, err := maskObject(c.masker, js)
+	if err != nil || !c.budget.admit(masked, untrusted.Size(masked)) {
+		return &jobset.JobSet{ObjectMeta: trimMeta(&js.ObjectMeta)}
+	}
+
+	return masked
 }
 
 // maskTrainJob masks a TrainJob of the given size in bytes. If the namespace exceeds the rate limit, maskTrainJob reuses
@@ -78,13 +99,19 @@ func (c *Collector) maskTrainJob(job *trainer.TrainJob, size int) (*trainer.Trai
 	if err != nil || cached.UID != job.UID || c.budget.allowMasking(job, size, c.clock.Now()) {
 		return maskObject(c.masker, job)
 	}
+
 	status, err := maskObject(c.masker, &job.Status)
 	if err != nil {
 		return nil, err
 	}
+
 	merged := cached.DeepCopy()
-	merged.ResourceVersion, merged.DeletionTimestamp, merged.Status = job.ResourceVersion, job.DeletionTimestamp, *status
-	merged.Spec.Suspend, merged.Spec.TTLSecondsAfterFinished = job.Spec.Suspend, job.Spec.TTLSecondsAfterFinished
+	merged.ResourceVersion = job.ResourceVersion
+	merged.DeletionTimestamp = job.DeletionTimestamp
+	merged.Status = *status
+	merged.Spec.Suspend = job.Spec.Suspend
+	merged.Spec.TTLSecondsAfterFinished = job.Spec.TTLSecondsAfterFinished
+
 	return merged, nil
 }
 
@@ -99,23 +126,37 @@ func summarizeTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 			TTLSecondsAfterFinished: job.Spec.TTLSecondsAfterFinished,
 		},
 		Status: trainer.TrainJobStatus{
-			State: status.State, Reason: truncateName(status.Reason), Message: sanitizeText(status.Message, maxMessageBytes),
-			LastTransitionTime: status.LastTransitionTime, StartTime: status.StartTime, FirstRunningTime: status.FirstRunningTime,
-			CompletionTime: status.CompletionTime, TimeSpent: status.TimeSpent, Lifecycle: status.Lifecycle,
-			Restarts: status.Restarts, RuntimeSnapshot: status.RuntimeSnapshot,
-			Resources: trainer.ResourcesStatus{NumNodes: status.Resources.NumNodes, GPUsPerNode: status.Resources.GPUsPerNode},
+			State:              status.State,
+			Reason:             truncateName(status.Reason),
+			Message:            sanitizeText(status.Message, maxMessageBytes),
+			LastTransitionTime: status.LastTransitionTime,
+			StartTime:          status.StartTime,
+			FirstRunningTime:   status.FirstRunningTime,
+			CompletionTime:     status.CompletionTime,
+			TimeSpent:          status.TimeSpent,
+			Lifecycle:          status.Lifecycle,
+			Restarts:           status.Restarts,
+			RuntimeSnapshot:    status.RuntimeSnapshot,
+			Resources: trainer.ResourcesStatus{
+				NumNodes:    status.Resources.NumNodes,
+				GPUsPerNode: status.Resources.GPUsPerNode,
+			},
 		},
 	}
+
 	if r := status.Recovery; r != nil {
 		summary.Status.Recovery = &trainer.RecoveryStatus{CountedFailures: r.CountedFailures, NextAttemptTime: r.NextAttemptTime}
 	}
+
 	summary.Annotations = map[string]string{annotationTruncated: "The TrainJob exceeds the size limits of the history server."}
 	for _, c := range status.Conditions {
 		if c.Type == string(trainer.TrainJobComplete) || c.Type == string(trainer.TrainJobFailed) {
-			c.Reason, c.Message = truncateName(c.Reason), sanitizeText(c.Message, maxMessageBytes)
+			c.Reason = truncateName(c.Reason)
+			c.Message = sanitizeText(c.Message, maxMessageBytes)
 			summary.Status.Conditions = append(summary.Status.Conditions, c)
 		}
 	}
+
 	return summary
 }
 
@@ -125,7 +166,8 @@ type snapshot struct {
 	metav1.TypeMeta
 	metav1.ObjectMeta
 	// text is the masked snapshot, and digest is the digest of the unmasked snapshot.
-	digest, text string
+	digest string
+	text   string
 	// owner is the key returned by snapshotOwner, or "" if the ConfigMap is not a runtime snapshot.
 	owner types.UID
 }
@@ -139,21 +181,36 @@ func (s *snapshot) DeepCopyObject() runtime.Object {
 
 // trimSnapshot drops the data of a ConfigMap unless it is the runtime snapshot of its owner TrainJob.
 func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
+	trimmed := &snapshot{ObjectMeta: identityMeta(&cm.ObjectMeta)}
+
 	name, isSnapshot := runtimesnapshot.TrainJobName(cm.Name)
-	owner, text := trainjob.GetTrainJobOwner(cm), cm.Data[runtimesnapshot.DataKey]
+	owner := trainjob.GetTrainJobOwner(cm)
+	if !isSnapshot || owner == nil || owner.Name != name {
+		return trimmed
+	}
+
 	budget := c.budget
-	if job, err := c.trainJobLister.TrainJobs(cm.Namespace).Get(name); err != nil || owner == nil || job.UID != owner.UID {
+	if job, err := c.trainJobLister.TrainJobs(cm.Namespace).Get(name); err != nil || job.UID != owner.UID {
 		budget = c.unownedBudget
 	}
+
 	// Snapshots are immutable, so it is safe to drop an update that exceeds the rate limit.
-	if isSnapshot && owner != nil && owner.Name == name && budget.admit(cm, len(text)) && budget.allowMasking(cm, len(text), c.clock.Now()) {
-		// Masking re-serializes the document, which can increase its size.
-		if masked := c.masker.maskYAML(text); budget.admit(cm, untrusted.Size(masked)) {
-			digest := runtimesnapshot.Digest(text)
-			return &snapshot{ObjectMeta: identityMeta(&cm.ObjectMeta), digest: digest, text: masked, owner: snapshotOwner(truncateName(owner.UID), digest)}
-		}
+	text := cm.Data[runtimesnapshot.DataKey]
+	if !budget.admit(cm, len(text)) || !budget.allowMasking(cm, len(text), c.clock.Now()) {
+		return trimmed
 	}
-	return &snapshot{ObjectMeta: identityMeta(&cm.ObjectMeta)}
+
+	// Masking re-serializes the document, which can increase its size.
+	masked := c.masker.maskYAML(text)
+	if !budget.admit(cm, untrusted.Size(masked)) {
+		return trimmed
+	}
+
+	trimmed.text = masked
+	trimmed.digest = runtimesnapshot.Digest(text)
+	trimmed.owner = snapshotOwner(truncateName(owner.UID), trimmed.digest)
+
+	return trimmed
 }
 
 // sanitizeText removes control characters and secrets from text and truncates it to limit bytes.
@@ -169,12 +226,17 @@ func trimJob(j *batchv1.Job) *batchv1.Job {
 	for i := range j.Status.Conditions {
 		j.Status.Conditions[i].Message = sanitizeText(j.Status.Conditions[i].Message, maxMessageBytes)
 	}
+
 	return &batchv1.Job{
 		ObjectMeta: trimMeta(&j.ObjectMeta),
 		Spec:       batchv1.JobSpec{Parallelism: j.Spec.Parallelism},
 		Status: batchv1.JobStatus{
-			Conditions: j.Status.Conditions, StartTime: j.Status.StartTime, CompletionTime: j.Status.CompletionTime,
-			Active: j.Status.Active, Succeeded: j.Status.Succeeded, Failed: j.Status.Failed,
+			Conditions:     j.Status.Conditions,
+			StartTime:      j.Status.StartTime,
+			CompletionTime: j.Status.CompletionTime,
+			Active:         j.Status.Active,
+			Succeeded:      j.Status.Succeeded,
+			Failed:         j.Status.Failed,
 		},
 	}
 }
@@ -183,20 +245,30 @@ func trimPod(p *corev1.Pod) *corev1.Pod {
 	trimmed := &corev1.Pod{
 		ObjectMeta: trimMeta(&p.ObjectMeta),
 		Spec:       corev1.PodSpec{NodeName: p.Spec.NodeName},
-		Status:     corev1.PodStatus{Phase: p.Status.Phase, Reason: p.Status.Reason, Message: sanitizeText(p.Status.Message, maxMessageBytes)},
+		Status: corev1.PodStatus{
+			Phase:   p.Status.Phase,
+			Reason:  p.Status.Reason,
+			Message: sanitizeText(p.Status.Message, maxMessageBytes),
+		},
 	}
+
 	if history.HasMPIVolume(p) {
 		trimmed.Spec.Volumes = []corev1.Volume{{Name: history.MPIVolume}}
 	}
+
 	for _, c := range p.Status.Conditions {
 		switch c.Type {
 		case corev1.PodScheduled, corev1.PodReady, corev1.DisruptionTarget:
 			trimmed.Status.Conditions = append(trimmed.Status.Conditions, corev1.PodCondition{
-				Type: c.Type, Status: c.Status, LastTransitionTime: c.LastTransitionTime, Reason: c.Reason,
-				Message: sanitizeText(c.Message, maxMessageBytes),
+				Type:               c.Type,
+				Status:             c.Status,
+				LastTransitionTime: c.LastTransitionTime,
+				Reason:             c.Reason,
+				Message:            sanitizeText(c.Message, maxMessageBytes),
 			})
 		}
 	}
+
 	trimmed.Status.InitContainerStatuses = trimStatuses(p.Status.InitContainerStatuses)
 	trimmed.Status.ContainerStatuses = trimStatuses(p.Status.ContainerStatuses)
 	return trimmed
@@ -205,35 +277,62 @@ func trimPod(p *corev1.Pod) *corev1.Pod {
 func trimStatuses(statuses []corev1.ContainerStatus) []corev1.ContainerStatus {
 	var all []corev1.ContainerStatus
 	for _, s := range statuses {
-		trimmed := corev1.ContainerStatus{Name: s.Name, Image: s.Image, Ready: s.Ready, RestartCount: s.RestartCount,
-			State: s.State, LastTerminationState: s.LastTerminationState}
-		for _, terminated := range []**corev1.ContainerStateTerminated{&trimmed.State.Terminated, &trimmed.LastTerminationState.Terminated} {
-			if *terminated != nil {
-				short := **terminated
-				short.ContainerID, short.Message = "", sanitizeText(short.Message, maxTerminationMessageBytes)
-				*terminated = &short
-			}
+		trimmed := corev1.ContainerStatus{
+			Name:                 s.Name,
+			Image:                s.Image,
+			Ready:                s.Ready,
+			RestartCount:         s.RestartCount,
+			State:                s.State,
+			LastTerminationState: s.LastTerminationState,
 		}
+
+		trimmed.State.Terminated = trimTerminated(s.State.Terminated)
+		trimmed.LastTerminationState.Terminated = trimTerminated(s.LastTerminationState.Terminated)
+
 		if waiting := s.State.Waiting; waiting != nil {
 			trimmed.State.Waiting = &corev1.ContainerStateWaiting{
-				Reason: waiting.Reason, Message: sanitizeText(waiting.Message, maxMessageBytes),
+				Reason:  waiting.Reason,
+				Message: sanitizeText(waiting.Message, maxMessageBytes),
 			}
 		}
+
 		all = append(all, trimmed)
 	}
+
 	return all
+}
+
+func trimTerminated(state *corev1.ContainerStateTerminated) *corev1.ContainerStateTerminated {
+	if state == nil {
+		return nil
+	}
+
+	trimmed := *state
+	trimmed.ContainerID = ""
+	trimmed.Message = sanitizeText(state.Message, maxTerminationMessageBytes)
+
+	return &trimmed
 }
 
 func trimEvent(e *corev1.Event) *corev1.Event {
 	if len(e.Name) > maxNameBytes { // Event name length is not validated. The name is the storage key, so it must remain unique.
 		e.Name = string(e.UID)
 	}
+
 	return &corev1.Event{
-		ObjectMeta: identityMeta(&e.ObjectMeta), Type: truncateName(e.Type), Reason: truncateName(e.Reason),
-		Message: sanitizeText(e.Message, maxMessageBytes), Count: e.Count,
-		FirstTimestamp: e.FirstTimestamp, LastTimestamp: e.LastTimestamp, EventTime: e.EventTime, Series: e.Series,
+		ObjectMeta:     identityMeta(&e.ObjectMeta),
+		Type:           truncateName(e.Type),
+		Reason:         truncateName(e.Reason),
+		Message:        sanitizeText(e.Message, maxMessageBytes),
+		Count:          e.Count,
+		FirstTimestamp: e.FirstTimestamp,
+		LastTimestamp:  e.LastTimestamp,
+		EventTime:      e.EventTime,
+		Series:         e.Series,
 		InvolvedObject: corev1.ObjectReference{
-			Kind: truncateName(e.InvolvedObject.Kind), Name: truncateName(e.InvolvedObject.Name), UID: truncateName(e.InvolvedObject.UID),
+			Kind: truncateName(e.InvolvedObject.Kind),
+			Name: truncateName(e.InvolvedObject.Name),
+			UID:  truncateName(e.InvolvedObject.UID),
 		},
 	}
 }
@@ -247,8 +346,12 @@ var retainedLabels = []string{
 // identityMeta returns a copy of meta with only the identifying fields set.
 func identityMeta(meta *metav1.ObjectMeta) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
-		Namespace: meta.Namespace, Name: meta.Name, UID: meta.UID, ResourceVersion: meta.ResourceVersion,
-		CreationTimestamp: meta.CreationTimestamp, DeletionTimestamp: meta.DeletionTimestamp,
+		Namespace:         meta.Namespace,
+		Name:              meta.Name,
+		UID:               meta.UID,
+		ResourceVersion:   meta.ResourceVersion,
+		CreationTimestamp: meta.CreationTimestamp,
+		DeletionTimestamp: meta.DeletionTimestamp,
 	}
 }
 
@@ -257,15 +360,20 @@ func trimMeta(meta *metav1.ObjectMeta) metav1.ObjectMeta {
 	trimmed := identityMeta(meta)
 	if ref := metav1.GetControllerOfNoCopy(meta); ref != nil {
 		trimmed.OwnerReferences = []metav1.OwnerReference{{
-			APIVersion: truncateName(ref.APIVersion), Kind: truncateName(ref.Kind), Name: truncateName(ref.Name), UID: truncateName(ref.UID),
+			APIVersion: truncateName(ref.APIVersion),
+			Kind:       truncateName(ref.Kind),
+			Name:       truncateName(ref.Name),
+			UID:        truncateName(ref.UID),
 			Controller: ref.Controller,
 		}}
 	}
+
 	for _, key := range retainedLabels {
 		value, found := meta.Labels[key]
 		if !found {
 			value, found = meta.Annotations[key]
 		}
+
 		if found {
 			if trimmed.Labels == nil {
 				trimmed.Labels = map[string]string{}
@@ -273,5 +381,6 @@ func trimMeta(meta *metav1.ObjectMeta) metav1.ObjectMeta {
 			trimmed.Labels[key] = truncateName(value)
 		}
 	}
+
 	return trimmed
 }

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -36,9 +37,9 @@ func TestSnapshotFromCache(t *testing.T) {
 	for cached, want := range map[string]string{"image: genuine": "image: genuine", "image: forged": ""} {
 		t.Run(cached, func(t *testing.T) {
 			f := newFixture(t)
-			f.onSnapshot(f.addToCache(f.snapshots, makeSnapshot(job, cached)), false)
+			f.onSnapshot(f.addToCache(f.snapshots, makeSnapshot(job, cached)), watch.Modified)
 			f.owners.expire(f.clock.Now().Add(2 * ownerGracePeriod))
-			f.onTrainJob(withSnapshotStatus(job, genuine), false)
+			f.onTrainJob(withSnapshotStatus(job, genuine), watch.Modified)
 			if got := f.flushAndGetRecord(job.UID).Snapshot; got != want {
 				t.Errorf("got snapshot %q, want %q", got, want)
 			}
@@ -115,8 +116,8 @@ func TestMaskingRateLimit(t *testing.T) {
 	for _, object := range []metav1.Object{job, js, cm} {
 		setVersion(object, 1000)
 	}
-	f.onTrainJob(f.applyTransform(job.DeepCopy()), false)
-	f.onJobSet(f.applyTransform(js), false)
+	f.onTrainJob(f.applyTransform(job.DeepCopy()), watch.Modified)
+	f.onJobSet(f.applyTransform(js), watch.Modified)
 	r := f.flushAndGetRecord(job.UID)
 	if r.Job.Annotations["a"] != "" || r.JobSet.Annotations["a"] != "" || f.trimSnapshot(cm).text != "" {
 		t.Error("expected metadata and data updates to be dropped when the namespace is rate limited")
@@ -145,14 +146,14 @@ func TestKubeflowTrainerMPIPodIndexes(t *testing.T) {
 	pod.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: "0"}
 	pod.Spec.Volumes = []corev1.Volume{{Name: "data"}, {Name: "mpi-ssh-auth"}}
 	f := newFixture(t)
-	f.onTrainJob(withSnapshotStatus(job, cm), false)
-	f.onJobSet(js, false)
-	f.onPod(f.applyTransform(pod), false)
+	f.onTrainJob(withSnapshotStatus(job, cm), watch.Modified)
+	f.onJobSet(js, watch.Modified)
+	f.onPod(f.applyTransform(pod), watch.Modified)
 	index := func() string { return inspect.AllPods(f.flushAndGetRecord(job.UID).Objects(f.clock.Now()))[0].Index }
 	if got := index(); got != "-" {
 		t.Errorf("got index %s without a snapshot, want no index", got)
 	}
-	f.onSnapshot(f.applyTransform(cm), false)
+	f.onSnapshot(f.applyTransform(cm), watch.Modified)
 	if got := index(); got != "1" {
 		t.Errorf("got index %s for the first worker, want 1", got)
 	}

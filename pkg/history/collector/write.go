@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
@@ -31,6 +32,7 @@ const (
 func (c *Collector) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	for _, selector := range eventSelectors {
 		wg.Go(func() {
 			// Wait for the caches to sync so that each event's involved object can be resolved immediately.
@@ -39,11 +41,14 @@ func (c *Collector) Run(ctx context.Context) {
 			}
 		})
 	}
+
 	if c.logs != nil {
 		wg.Go(func() { c.logs.run(ctx) })
 	}
+
 	ticker := c.clock.NewTicker(c.interval)
 	defer ticker.Stop()
+
 	missingMarked := false
 	for stopping := false; !stopping; {
 		select {
@@ -51,7 +56,11 @@ func (c *Collector) Run(ctx context.Context) {
 		case <-ctx.Done():
 			stopping = true
 		}
-		missingMarked = missingMarked && !c.dropped // a deletion may have been dropped
+
+		if c.dropped {
+			missingMarked = false // a deletion may have been dropped
+		}
+
 		// The final flush must complete even though ctx is canceled.
 		err := c.flush(context.WithoutCancel(ctx))
 		if err == nil && !missingMarked && c.hasSynced() {
@@ -67,6 +76,7 @@ func (c *Collector) setWriteStatus(ctx context.Context, err error) {
 	logger := klog.FromContext(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	metrics.Pending.Set(float64(len(c.pending)))
 	switch {
 	case err != nil && c.failingSince.IsZero():
@@ -103,8 +113,10 @@ func (c *Collector) markMissing(ctx context.Context) error {
 
 // flush writes the pending changes in batches. If a write fails, the remaining changes are requeued.
 func (c *Collector) flush(ctx context.Context) error {
-	now, events := c.clock.Now(), len(c.pendingEvents)
+	now := c.clock.Now()
+	events := len(c.pendingEvents)
 	waiting := map[types.UID]*pendingChange{}
+
 	c.mu.Lock()
 	c.owners.expire(now)
 	for uid, p := range c.pending {
@@ -119,6 +131,7 @@ func (c *Collector) flush(ctx context.Context) error {
 	}
 	needResync := c.dropped
 	c.mu.Unlock()
+
 	for batch := range slices.Chunk(slices.Collect(maps.Values(waiting)), batchSize) {
 		if err := c.write(ctx, batch); err != nil {
 			c.requeue(waiting)
@@ -128,14 +141,17 @@ func (c *Collector) flush(ctx context.Context) error {
 			delete(waiting, p.UID)
 		}
 	}
+
 	c.budget.release(now)
 	c.unownedBudget.release(now)
 	for range events {
 		<-c.pendingEvents
 	}
+
 	if needResync {
 		c.resync()
 	}
+
 	return nil
 }
 
@@ -145,8 +161,10 @@ func (c *Collector) write(ctx context.Context, batch []*pendingChange) error {
 	for i, p := range batch {
 		changes[i] = p.toChange()
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
+
 	start := c.clock.Now()
 	err := c.store.Write(ctx, changes)
 	rejected, partial := errors.AsType[history.RejectedError](err)
@@ -154,6 +172,7 @@ func (c *Collector) write(ctx context.Context, batch []*pendingChange) error {
 		metrics.WriteDuration.WithLabelValues("error").Observe(c.clock.Since(start).Seconds())
 		return err
 	}
+
 	metrics.WriteDuration.WithLabelValues("success").Observe(c.clock.Since(start).Seconds())
 	for _, p := range batch {
 		if cause := rejected[p.UID]; cause != nil {
@@ -161,6 +180,7 @@ func (c *Collector) write(ctx context.Context, batch []*pendingChange) error {
 			klog.FromContext(ctx).V(2).Info("Dropped invalid update", "namespace", p.namespace, "uid", p.UID, "err", cause)
 		}
 	}
+
 	return nil
 }
 
@@ -168,6 +188,7 @@ func (c *Collector) write(ctx context.Context, batch []*pendingChange) error {
 func (c *Collector) requeue(waiting map[types.UID]*pendingChange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for uid, p := range waiting {
 		if newer := c.pending[uid]; newer != nil {
 			change := newer.toChange()
@@ -175,14 +196,17 @@ func (c *Collector) requeue(waiting map[types.UID]*pendingChange) {
 		}
 		c.pending[uid] = p
 	}
+
 	sizes := map[string]int{}
 	for _, p := range c.pending {
 		sizes[p.namespace] += p.size()
 	}
+
 	// Drop changes for deleted TrainJobs only as a last resort, because they cannot be recovered from the informer caches.
 	for _, dropDeleted := range []bool{false, true} {
 		for uid, p := range c.pending {
-			if sizes[p.namespace] > maxPending && (dropDeleted || p.Summary.DeletionReason == history.DeletionReasonNone) {
+			canDrop := dropDeleted || p.Summary.DeletionReason == history.DeletionReasonNone
+			if canDrop && sizes[p.namespace] > maxPending {
 				sizes[p.namespace] -= p.size()
 				delete(c.pending, uid)
 				c.dropped = true
@@ -197,9 +221,10 @@ func (c *Collector) resync() {
 	c.mu.Lock()
 	c.dropped = false
 	c.mu.Unlock()
+
 	for _, i := range c.informers {
 		for _, obj := range i.GetStore().List() {
-			i.handle(obj, false)
+			i.handle(obj, watch.Added)
 		}
 	}
 }
