@@ -17,30 +17,36 @@ func Downsample(points []ProgressPoint, limit int) sets.Set[int] {
 		value float64
 		index int
 	}
-	low, high := map[string]extreme{}, map[string]extreme{}
+
+	low := map[string]extreme{}
+	high := map[string]extreme{}
 	for i, p := range points {
 		for name, text := range p.Metrics {
 			value, err := strconv.ParseFloat(text, 64)
 			if err != nil || math.IsNaN(value) {
 				continue
 			}
+
 			if e, found := low[name]; !found || value < e.value {
-				low[name] = extreme{value, i}
+				low[name] = extreme{value: value, index: i}
 			}
 			if e, found := high[name]; !found || value > e.value {
-				high[name] = extreme{value, i}
+				high[name] = extreme{value: value, index: i}
 			}
 		}
 	}
+
 	selected := sets.New(0, len(points)-1)
 	for _, name := range slices.Sorted(maps.Keys(low)) {
 		if len(selected)+2 <= limit/2 {
 			selected.Insert(low[name].index, high[name].index)
 		}
 	}
+
 	slots := limit - len(selected)
 	for i := range slots {
 		selected.Insert(i * len(points) / slots)
 	}
+
 	return selected
 }

@@ -182,7 +182,8 @@ type Query struct {
 	// Labels must all match Summary.Labels. The operators > and < are not supported.
 	Labels labels.Requirements
 	// After and Before, if set, bound the creation time: After <= created < Before.
-	After, Before time.Time
+	After  time.Time
+	Before time.Time
 	// Sort and Ascending specify the order. The default is newest first.
 	Sort      SortKey
 	Ascending bool

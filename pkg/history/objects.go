@@ -34,12 +34,19 @@ func (r *Record) EndTime(now time.Time) time.Time {
 // inspect.PodDeleted, because its last observed phase is either out of date or only reflects the SIGTERM sent on deletion.
 func (r *Record) Objects(now time.Time) *inspect.Objects {
 	o := &inspect.Objects{
-		Job: r.Job, JobSet: r.JobSet, Jobs: r.Jobs, Pods: slices.Clone(r.Pods), Events: r.Events, Transitions: r.Transitions,
+		Job:         r.Job,
+		JobSet:      r.JobSet,
+		Jobs:        r.Jobs,
+		Pods:        slices.Clone(r.Pods),
+		Events:      r.Events,
+		Transitions: r.Transitions,
 	}
+
 	// The runtime is needed to compute indexes for MPI pods created by Kubeflow Trainer. If decoding fails, the indexes are unknown.
 	if slices.ContainsFunc(r.Pods, func(pod corev1.Pod) bool { return HasMPIVolume(&pod) }) {
 		o.Runtime, _ = runtimesnapshot.Decode(&corev1.ConfigMap{Data: map[string]string{runtimesnapshot.DataKey: r.Snapshot}})
 	}
+
 	for i := range o.Pods {
 		pod := &o.Pods[i]
 		switch pod.Status.Phase {
@@ -48,11 +55,13 @@ func (r *Record) Objects(now time.Time) *inspect.Objects {
 				pod.Status.Phase = inspect.PodDeleted
 			}
 		default:
-			if r.DeletionReason != DeletionReasonNone || pod.DeletionTimestamp != nil && !pod.DeletionTimestamp.After(now) {
+			gracePeriodEnded := pod.DeletionTimestamp != nil && !pod.DeletionTimestamp.After(now)
+			if r.DeletionReason != DeletionReasonNone || gracePeriodEnded {
 				pod.Status.Phase = inspect.PodDeleted
 			}
 		}
 	}
+
 	return o
 }
 
@@ -67,17 +76,23 @@ func (r *Record) stoppedBeforePodExit(pod *corev1.Pod) bool {
 			exited = t.FinishedAt.Time
 		}
 	}
+
 	if r.causedFailure(pod) {
 		return false
 	}
+
 	if pod.Status.Phase == corev1.PodFailed {
 		exited = exited.Add(maxStopDelay)
 	}
+
 	whileRunning := func(t time.Time) bool { return t.After(pod.CreationTimestamp.Time) && !t.After(exited) }
 	requested := r.Job.DeletionTimestamp
-	if r.Finished.IsZero() && (whileRunning(r.Deleted) || requested != nil && whileRunning(requested.Time)) {
+	requestedWhileRunning := requested != nil && whileRunning(requested.Time)
+	deletedWhileRunning := requestedWhileRunning || whileRunning(r.Deleted)
+	if r.Finished.IsZero() && deletedWhileRunning {
 		return true
 	}
+
 	return slices.ContainsFunc(r.Transitions, func(t Transition) bool {
 		return t.State == trainer.TrainJobSuspended && whileRunning(t.Time)
 	})
@@ -86,5 +101,8 @@ func (r *Record) stoppedBeforePodExit(pod *corev1.Pod) bool {
 // causedFailure reports whether the controller reported the pod as the cause of a failure in any attempt.
 func (r *Record) causedFailure(pod *corev1.Pod) bool {
 	isCause := func(f *trainer.Failure) bool { return f != nil && f.Pod == pod.Name }
-	return isCause(r.Job.Status.LastFailure) || slices.ContainsFunc(r.Transitions, func(t Transition) bool { return isCause(t.Failure) })
+	if isCause(r.Job.Status.LastFailure) {
+		return true
+	}
+	return slices.ContainsFunc(r.Transitions, func(t Transition) bool { return isCause(t.Failure) })
 }

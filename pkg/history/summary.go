@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -26,7 +25,8 @@ const maxSummaryMessage = 400
 
 // NewSummary returns the summary of a TrainJob that has not been deleted.
 func NewSummary(job *trainer.TrainJob) Summary {
-	status, current := &job.Status, inspect.CurrentTransition(job)
+	status := &job.Status
+	current := inspect.CurrentTransition(job)
 	s := Summary{
 		UID:            job.UID,
 		Namespace:      job.Namespace,
@@ -42,15 +42,20 @@ func NewSummary(job *trainer.TrainJob) Summary {
 		Created:        job.CreationTimestamp.Time,
 		LastUpdateTime: inspect.LastActivity(job),
 	}
+
 	if status.StartTime != nil {
 		s.Started = status.StartTime.Time
 	}
+
 	s.Finished, _ = trainjob.FinishTime(job)
 	queue, run := inspect.Durations(job, s.LastUpdateTime)
-	s.QueueSeconds, s.RunSeconds = int64(queue.Seconds()), int64(run.Seconds())
+	s.QueueSeconds = int64(queue.Seconds())
+	s.RunSeconds = int64(run.Seconds())
+
 	if status.TrainerStatus != nil {
 		s.Progress = status.TrainerStatus.ProgressPercentage
 	}
+
 	return s
 }
 
@@ -59,7 +64,10 @@ func cause(status *trainer.TrainJobStatus, current inspect.Transition) string {
 	failure := status.LastFailure
 	switch {
 	case current.State == trainer.TrainJobFailed && failure != nil && failure.Reason == current.Reason:
-		return cmp.Or(trainjob.FailureLine(failure), textutil.FirstLine(current.Message))
+		if line := trainjob.FailureLine(failure); line != "" {
+			return line
+		}
+		return textutil.FirstLine(current.Message)
 	case current.State != trainer.TrainJobFailed && status.BlockedBy != nil:
 		return textutil.FirstLine(status.BlockedBy.Message)
 	case current.State == trainer.TrainJobPending, current.State == inspect.StateStalled, current.State == trainer.TrainJobFailed:
@@ -73,7 +81,8 @@ func limitLabels(all map[string]string) map[string]string {
 	var kept map[string]string
 	size := 0
 	for _, key := range slices.Sorted(maps.Keys(all)) {
-		if size += len(key) + len(all[key]); size > MaxLabelBytes {
+		size += len(key) + len(all[key])
+		if size > MaxLabelBytes {
 			break
 		}
 		if kept == nil {
@@ -93,6 +102,7 @@ func (s *Summary) AdvanceTo(now time.Time) {
 	if seconds <= 0 || s.LastUpdateTime.IsZero() {
 		return
 	}
+
 	switch s.State {
 	case trainer.TrainJobPending, trainer.TrainJobSuspended:
 		s.QueueSeconds += seconds
@@ -101,17 +111,21 @@ func (s *Summary) AdvanceTo(now time.Time) {
 	default:
 		return
 	}
+
 	s.LastUpdateTime = now
 }
 
 // MarkDeleted records the deletion of the TrainJob, after which its queue time and run time no longer increase.
 func (s *Summary) MarkDeleted(now time.Time, reason DeletionReason) {
-	s.Deleted, s.DeletionReason = now, reason
+	s.Deleted = now
+	s.DeletionReason = reason
 	if reason != DeletionReasonUnknown { // Otherwise the TrainJob may have been deleted long ago.
 		s.AdvanceTo(now)
 	}
+
 	if s.Finished.IsZero() {
 		s.State = inspect.StateDeleted
-		s.Reason, s.Message = "", ""
+		s.Reason = ""
+		s.Message = ""
 	}
 }
