@@ -52,20 +52,25 @@ Examples:
 			if err := logsapi.ValidateAndApply(options.Logs, nil); err != nil {
 				return err
 			}
+
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
+
 			context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
 			return Run(klog.NewContext(ctx, klog.Background()), options)
 		},
 	}
+
 	sections := options.Flags()
 	for _, section := range sections.FlagSets {
 		cmd.Flags().AddFlagSet(section)
 	}
+
 	cliflag.SetUsageAndHelpFunc(cmd, sections, 0)
 	cmd.AddCommand(newBackupCommand())
 	cmd.CompletionOptions.DisableDefaultCmd = true
 	cmd.SetContext(context.Background())
+
 	return cmd
 }
 
@@ -91,10 +96,12 @@ Examples:
 			return backup(cmd.Context(), options.Database, args[0], cmd.OutOrStdout())
 		},
 	}
+
 	var sections cliflag.NamedFlagSets
 	options.addDatabaseFlag(sections.FlagSet("storage"))
 	cmd.Flags().AddFlagSet(sections.FlagSet("storage"))
 	cliflag.SetUsageAndHelpFunc(cmd, sections, 0) // otherwise the command inherits the flag list of its parent
+
 	return cmd
 }
 
@@ -105,28 +112,34 @@ func backup(ctx context.Context, database, file string, out io.Writer) (err erro
 	if _, err := os.Stat(database); err != nil { // store.Open would create an empty database
 		return fmt.Errorf("invalid --database %q: %w", database, err)
 	}
+
 	db, err := store.Open(ctx, database)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+
 	if file != "-" {
 		return db.Backup(ctx, file)
 	}
+
 	// Write the temporary copy to the database volume, which is the most likely to have enough free space.
 	dir, err := os.MkdirTemp(filepath.Dir(database), "backup-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	copied := filepath.Join(dir, "history.db")
 	if err := db.Backup(ctx, copied); err != nil {
 		return err
 	}
+
 	from, err := os.Open(copied)
 	if err != nil {
 		return err
 	}
+
 	_, err = io.Copy(out, from)
 	return errors.Join(err, from.Close())
 }

@@ -124,6 +124,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	logsapi.AddFlags(o.Logs, sections.FlagSet("logs"))
 	global := sections.FlagSet("global")
 	globalflag.AddGlobalFlags(global, name, logs.SkipLoggingConfigurationFlags())
+
 	return sections
 }
 
@@ -141,6 +142,7 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("invalid --%s %q: %s", flag, fmt.Sprint(value), want))
 		}
 	}
+
 	check(o.KubeAPIQPS > 0 && o.KubeAPIQPS <= math.MaxFloat32, "kube-api-qps", o.KubeAPIQPS, "must be a positive number")
 	check(o.KubeAPIBurst > 0, "kube-api-burst", o.KubeAPIBurst, "must be at least 1")
 	check(o.Database != "", "database", o.Database, "must be a file path such as /data/history.db or a URL such as postgres://user@host/name")
@@ -151,14 +153,17 @@ func (o *Options) Validate() error {
 	check(o.LogLines >= 0 && o.LogLines <= 10_000, "log-lines", o.LogLines, "must be between 0 and 10000")
 	check(o.BindAddress == "0" || httpserver.IsAddress(o.BindAddress), "bind-address", o.BindAddress, "must be host:port, such as :8080, or 0")
 	check(httpserver.IsAddress(o.WebBindAddress), "web-bind-address", o.WebBindAddress, "must be host:port, such as 127.0.0.1:8090")
+
 	if httpserver.IsAddress(o.WebBindAddress) && o.WebCertDir == "" {
 		check(auth.IsLoopback(o.WebBindAddress), "web-bind-address", o.WebBindAddress,
 			"must be a loopback address such as 127.0.0.1:8090, unless --web-cert-dir is set to enable authentication")
 	}
+
 	check(o.Proxy.CAFile == "" || o.WebCertDir != "", "requestheader-client-ca-file", o.Proxy.CAFile,
 		"requires TLS, which is enabled with --web-cert-dir")
 	if err := o.LogURL.Validate(); err != nil {
 		errs = append(errs, fmt.Errorf("invalid --log-url %q: %w", o.LogURL, err))
 	}
+
 	return errors.Join(errs...)
 }

@@ -30,52 +30,65 @@ const purgeInterval = time.Minute
 func Run(ctx context.Context, o *Options) (err error) {
 	logger := klog.FromContext(ctx)
 	logger.Info("Starting", "version", version.Get().GitVersion)
+
 	config, err := restConfig(o)
 	if err != nil {
 		return err
 	}
+
 	db, err := store.Open(ctx, o.Database)
 	if err != nil {
 		return fmt.Errorf("failed to initialize the history store: %w", err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+
 	factories, err := newInformerFactories(config)
 	if err != nil {
 		return err
 	}
+
 	c, err := newCollector(config, factories.informers(), db, o)
 	if err != nil {
 		return err
 	}
+
 	handler, err := newWebHandler(ctx, config, db, c, o)
 	if err != nil {
 		return err
 	}
+
 	mux := http.NewServeMux()
 	stopMetrics, err := o.Metrics.Start(ctx, config, mux)
 	if err != nil {
 		return err
 	}
 	defer stopMetrics()
+
 	ready := func() error { return errors.Join(c.Ready(), db.Ping(ctx)) }
 	stopHealth, err := serveHealth(ctx, o.BindAddress, mux, ready)
 	if err != nil {
 		return err
 	}
 	defer stopHealth()
+
 	stopWeb, err := serveWeb(ctx, o, handler)
 	if err != nil {
 		return err
 	}
 	defer stopWeb()
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	wg.Go(func() { factories.run(ctx) })
 	wg.Go(func() {
 		runPurgeLoop(ctx, db, store.Retention{
-			Age: o.RetentionPeriod, Bytes: o.RetentionSize.Value(), NamespaceBytes: o.NamespaceSize.Value(),
+			Age:            o.RetentionPeriod,
+			Bytes:          o.RetentionSize.Value(),
+			NamespaceBytes: o.NamespaceSize.Value(),
 		})
 	})
+
 	c.Run(ctx)
 	return nil
 }
@@ -84,12 +97,16 @@ func restConfig(o *Options) (*rest.Config, error) {
 	// The history server is read-only, so it can fall back to ~/.kube/config as kubectl does.
 	rules := clientcmd.NewDefaultClientConfigLoadingRules()
 	rules.ExplicitPath = o.Kubeconfig
+
 	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{}).ClientConfig()
 	if err != nil {
 		return nil, fmt.Errorf("failed to load kubeconfig: %w (set --kubeconfig or $KUBECONFIG when running outside a cluster)", err)
 	}
+
 	config.UserAgent = fmt.Sprintf("%s/%s", name, version.Get().GitVersion)
-	config.QPS, config.Burst = o.KubeAPIQPS, o.KubeAPIBurst
+	config.QPS = o.KubeAPIQPS
+	config.Burst = o.KubeAPIBurst
+
 	return config, nil
 }
 
@@ -111,13 +128,23 @@ func newCollector(config *rest.Config, informers collector.Informers, db *store.
 	})
 }
 
-func newWebHandler(ctx context.Context, config *rest.Config, db *store.Store, c *collector.Collector, o *Options) (_ http.Handler, err error) {
-	server := &web.Server{Store: db, Authorizer: auth.Loopback{}, NamespaceUID: c.NamespaceUID, Clock: clock.RealClock{}, LogURL: o.LogURL}
+func newWebHandler(
+	ctx context.Context, config *rest.Config, db *store.Store, c *collector.Collector, o *Options,
+) (_ http.Handler, err error) {
+	server := &web.Server{
+		Store:        db,
+		Authorizer:   auth.Loopback{},
+		NamespaceUID: c.NamespaceUID,
+		Clock:        clock.RealClock{},
+		LogURL:       o.LogURL,
+	}
+
 	if o.WebCertDir != "" {
 		if server.Authorizer, err = delegating.New(ctx, config, o.Proxy); err != nil {
 			return nil, err
 		}
 	}
+
 	return server.Handler()
 }
 
@@ -125,6 +152,7 @@ func newWebHandler(ctx context.Context, config *rest.Config, db *store.Store, c 
 func runPurgeLoop(ctx context.Context, db *store.Store, retention store.Retention) {
 	ticker := time.NewTicker(purgeInterval)
 	defer ticker.Stop()
+
 	for {
 		deleted, err := db.Purge(ctx, retention, time.Now())
 		switch {
@@ -135,6 +163,7 @@ func runPurgeLoop(ctx context.Context, db *store.Store, retention store.Retentio
 		case deleted > 0:
 			klog.FromContext(ctx).Info("Purged TrainJobs that exceeded the retention limits", "count", deleted)
 		}
+
 		select {
 		case <-ctx.Done():
 			return

@@ -19,6 +19,7 @@ func serveHealth(ctx context.Context, address string, mux *http.ServeMux, ready 
 	if address == "0" {
 		return func() {}, nil
 	}
+
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := ready(); err != nil {
@@ -27,6 +28,7 @@ func serveHealth(ctx context.Context, address string, mux *http.ServeMux, ready 
 		}
 		fmt.Fprintln(w, "ok")
 	})
+
 	return serve(ctx, "bind-address", &http.Server{Addr: address, Handler: mux}, 0)
 }
 
@@ -46,17 +48,22 @@ func serveWeb(ctx context.Context, o *Options, handler http.Handler) (stop func(
 		// Client certificates are optional. They are verified later, by delegated authentication.
 		server.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: pair.get, ClientAuth: tls.RequestClientCert}
 	}
+
 	return serve(ctx, "web-bind-address", server, maxWebConnections)
 }
 
 // serve runs s until stop is called. flag is the name of the address flag and is used in error messages.
 func serve(ctx context.Context, flag string, s *http.Server, maxConnections int) (stop func(), err error) {
-	s.ReadTimeout, s.WriteTimeout, s.IdleTimeout = 10*time.Second, time.Minute, 2*time.Minute
+	s.ReadTimeout = 10 * time.Second
+	s.WriteTimeout = time.Minute
+	s.IdleTimeout = 2 * time.Minute
+
 	server, err := httpserver.Start(ctx, s, httpserver.Options{ShutdownTimeout: 5 * time.Second, MaxConnections: maxConnections})
 	if err != nil {
 		return nil, fmt.Errorf("failed to listen on --%s: %w", flag, err)
 	}
 	klog.FromContext(ctx).Info("Serving", "address", server.Address())
+
 	return func() { server.Stop(ctx) }, nil
 }
 
@@ -76,16 +83,20 @@ type keyPair struct {
 func (k *keyPair) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	if k.pair != nil && time.Since(k.loadedAt) < certReloadInterval {
 		return k.pair, nil
 	}
+
 	pair, err := tls.LoadX509KeyPair(filepath.Join(k.dir, "tls.crt"), filepath.Join(k.dir, "tls.key"))
 	if err != nil && k.pair == nil {
 		return nil, err
 	}
+
 	if err == nil {
 		k.pair = &pair
 	}
+
 	k.loadedAt = time.Now()
 	return k.pair, nil
 }
