@@ -69,6 +69,7 @@ func sizeOf(v reflect.Value) (size int) {
 		}
 	default:
 	}
+
 	return size
 }
 
@@ -91,18 +92,22 @@ func checkDocument(document []byte, t reflect.Type, limit int) error {
 	if !json.Valid(document) { // This also limits the nesting depth.
 		return nil
 	}
+
 	m := meter{decoder: json.NewDecoder(bytes.NewReader(document)), limit: limit}
 	m.decoder.UseNumber()
-	if m.measure(t); m.size > limit {
+	m.measure(t)
+	if m.size > limit {
 		return &TooLargeError{Field: strings.TrimPrefix(m.field, ".")}
 	}
+
 	return nil
 }
 
 // meter computes the Size that a valid JSON document would have when decoded. It stops when size exceeds limit.
 type meter struct {
-	decoder     *json.Decoder
-	size, limit int
+	decoder *json.Decoder
+	size    int
+	limit   int
 	// field is the path for TooLargeError. It is built from the end while the recursion unwinds.
 	field string
 }
@@ -124,11 +129,13 @@ func (m *meter) measure(t reflect.Type) {
 		_ = m.decoder.Decode(&skipped{}) // The document is valid.
 		return
 	}
+
 	token, _ := m.decoder.Token()
 	if token != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
 		m.size += int(t.Size())
 	}
+
 	switch token := token.(type) {
 	case string:
 		m.size += len(token)
@@ -147,6 +154,7 @@ func (m *meter) measureArray(t reflect.Type) {
 		t = arrayType
 		m.size += int(t.Size())
 	}
+
 	for m.size <= m.limit && m.decoder.More() {
 		if t.Kind() != reflect.Slice {
 			m.measure(nil)
@@ -164,13 +172,16 @@ func (m *meter) measureObject(t reflect.Type) {
 	if t.Kind() == reflect.Map {
 		m.size += minMapEntries * mapEntrySize(t)
 	}
+
 	for m.size <= m.limit && m.decoder.More() {
-		key, start := nextKey(m.decoder), m.size
+		key := nextKey(m.decoder)
+		start := m.size
 		if t.Kind() == reflect.Map {
 			m.size += mapEntrySize(t) + len(key)
 			m.measure(t.Elem())
 			continue
 		}
+
 		m.measure(fieldType(t, key))
 		if m.size > m.limit && m.size-start > m.limit/2 {
 			m.field = "." + key + m.field
@@ -200,10 +211,12 @@ func jsonFields(t reflect.Type) map[string]reflect.Type {
 	if cached, found := fieldCache.Load(t); found {
 		return cached.(map[string]reflect.Type)
 	}
+
 	fields := map[string]reflect.Type{}
 	if t.Kind() == reflect.Struct && !reflect.PointerTo(t).Implements(unmarshalerType) {
 		for field := range t.Fields() {
-			switch name, _, _ := strings.Cut(field.Tag.Get("json"), ","); {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			switch {
 			case name != "":
 				fields[foldCase(name)] = field.Type
 			case field.Anonymous:
@@ -213,6 +226,7 @@ func jsonFields(t reflect.Type) map[string]reflect.Type {
 			}
 		}
 	}
+
 	fieldCache.Store(t, fields)
 	return fields
 }

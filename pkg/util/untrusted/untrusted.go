@@ -16,7 +16,10 @@ import (
 )
 
 // Maximum number of digits in a quantity and in its exponent. These match the limits in the CRDs.
-const maxDigits, maxExponentDigits = 64, 3
+const (
+	maxDigits         = 64
+	maxExponentDigits = 3
+)
 
 // Unmarshal decodes a JSON document like the API server does, unless that is too expensive. It returns a *TooLargeError if
 // the result would exceed MaxDecodedBytes.
@@ -44,17 +47,22 @@ func checkQuantities[T any](document []byte) error {
 	// Append a letter to each oversized number. String fields can still be decoded, but quantity fields fail to parse
 	// before the value is computed.
 	var marked []byte
-	copied, digits := 0, 0
+	copied := 0
+	digits := 0
 	for i, c := range document {
 		if c >= '0' && c <= '9' {
 			digits++
 			continue
 		}
-		if digits > maxDigits || digits > maxExponentDigits && isExponent(document[:i-digits], c) {
-			marked, copied = append(append(marked, document[copied:i]...), 'x'), i
+
+		isLongExponent := digits > maxExponentDigits && isExponent(document[:i-digits], c)
+		if digits > maxDigits || isLongExponent {
+			marked = append(append(marked, document[copied:i]...), 'x')
+			copied = i
 		}
 		digits = 0
 	}
+
 	if marked == nil {
 		return nil
 	}
@@ -62,20 +70,28 @@ func checkQuantities[T any](document []byte) error {
 		return fmt.Errorf("malformed field or oversized quantity (at most %d digits and a %d-digit exponent are allowed): %w",
 			maxDigits, maxExponentDigits, err)
 	}
+
 	return nil
 }
 
 // isExponent reports whether a sequence of digits could be an exponent, given the surrounding bytes. It
 // returns false for most digits in UIDs and digests, so that typical documents are not decoded twice.
 func isExponent(before []byte, after byte) bool {
+	letterFollows := after >= 'a' && after <= 'z'
+	if letterFollows || after == '-' {
+		return false
+	}
+
 	before = bytes.TrimRight(before, "+-")
-	continues := after == '-' || after >= 'a' && after <= 'z'
-	return !continues && (bytes.HasSuffix(before, []byte("e")) || bytes.HasSuffix(before, []byte("E")))
+	return bytes.HasSuffix(before, []byte("e")) || bytes.HasSuffix(before, []byte("E"))
 }
 
 // The YAML parser builds a tree of the whole document, which needs up to 600 bytes for each indicator. Documents with more than
 // smallYAMLIndicators are parsed one at a time.
-const maxYAMLIndicators, smallYAMLIndicators = 1 << 16, 1 << 11
+const (
+	maxYAMLIndicators   = 1 << 16
+	smallYAMLIndicators = 1 << 11
+)
 
 var largeYAML sync.Mutex
 
@@ -102,10 +118,12 @@ func withYAMLParser[T string | []byte](document T, parse func() error) error {
 		return fmt.Errorf("the YAML document has %d of the characters ,:?[{- but at most %d are allowed: write it as JSON, "+
 			"or remove entries from its longest lists and maps", count, maxYAMLIndicators)
 	}
+
 	if count > smallYAMLIndicators {
 		largeYAML.Lock()
 		defer largeYAML.Unlock()
 	}
+
 	return parse()
 }
 
@@ -114,21 +132,30 @@ func withYAMLParser[T string | []byte](document T, parse func() error) error {
 func UnmarshalYAML[T any](document string, into *T) error {
 	data := []byte(document)
 	if json.Valid(data) {
-		if err := check[T](data); err != nil || json.Unmarshal(data, into) == nil {
+		if err := check[T](data); err != nil {
 			return err
 		}
+		if json.Unmarshal(data, into) == nil {
+			return nil
+		}
 	}
+
 	return withYAMLParser(document, func() error {
 		if err := checkAliases(document); err != nil {
 			return err
 		}
+
 		plain, err := yaml.YAMLToJSON(data)
 		if err != nil {
 			return err
 		}
-		if err := check[T](plain); err != nil || json.Unmarshal(plain, into) == nil {
+		if err := check[T](plain); err != nil {
 			return err
 		}
+		if json.Unmarshal(plain, into) == nil {
+			return nil
+		}
+
 		*into = *new(T)
 		return yaml.Unmarshal(data, into) // This decoder is slower, but converts values to the type of their field.
 	})
@@ -153,6 +180,7 @@ func checkAliases(document string) error {
 	if !strings.Contains(document, "&") || !strings.Contains(document, "*") {
 		return nil
 	}
+
 	var root yamlv3.Node
 	if err := yamlv3.Unmarshal([]byte(document), &root); err != nil {
 		return err
@@ -160,6 +188,7 @@ func checkAliases(document string) error {
 	if hasAlias(&root) {
 		return errors.New("YAML aliases are not allowed")
 	}
+
 	return nil
 }
 
@@ -178,6 +207,7 @@ func exceedsDepth(value any, levels int) bool {
 	if levels < 0 {
 		return true
 	}
+
 	switch value := value.(type) {
 	case map[string]any:
 		for _, field := range value {
@@ -188,5 +218,6 @@ func exceedsDepth(value any, levels int) bool {
 	case []any:
 		return slices.ContainsFunc(value, func(item any) bool { return exceedsDepth(item, levels-1) })
 	}
+
 	return false
 }
