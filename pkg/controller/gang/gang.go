@@ -61,9 +61,11 @@ func fromUnstructured(u *unstructured.Unstructured) *Object {
 		Kind:          u.GroupVersionKind(),
 		Unschedulable: textutil.TruncateMiddle(rendergang.UnschedulableReason(u)),
 	}
+
 	if owner := metav1.GetControllerOf(u); owner != nil {
 		obj.OwnerReferences = []metav1.OwnerReference{*owner}
 	}
+
 	// Missing and malformed values are treated as zero.
 	obj.MinCount, _, _ = unstructured.NestedInt64(u.Object, "spec", "schedulingPolicy", "gang", "minCount")
 	obj.SucceededPods, _ = strconv.ParseInt(u.GetAnnotations()[annotationSucceededPods], 10, 32)
@@ -110,11 +112,13 @@ func NewManager(config *controller.Config, enqueue func(cache.ObjectName)) *Mana
 func (m *Manager) List(ctx context.Context, job *trainer.TrainJob, kinds []schema.GroupVersionKind) []*Object {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	for _, kind := range kinds {
 		if m.informers[kind] == nil {
 			m.informers[kind] = m.startInformer(ctx, kind)
 		}
 	}
+
 	var objects []*Object
 	for _, informer := range m.informers {
 		// This fails only for an unknown index.
@@ -125,10 +129,12 @@ func (m *Manager) List(ctx context.Context, job *trainer.TrainJob, kinds []schem
 			}
 		}
 	}
+
 	// Sort a Workload before its PodGroups.
 	slices.SortFunc(objects, func(a, b *Object) int {
 		return cmp.Or(strings.Compare(b.Kind.Kind, a.Kind.Kind), strings.Compare(a.Name, b.Name))
 	})
+
 	return objects
 }
 
@@ -158,11 +164,13 @@ func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKin
 			cache.DefaultWatchErrorHandler(ctx, r, err)
 		}
 	})
+
 	informers.OnChange(ctx, informer, func(obj *Object) {
 		if owner := trainjob.GetTrainJobOwner(obj); owner != nil {
 			m.enqueue(cache.NewObjectName(obj.Namespace, owner.Name))
 		}
 	})
+
 	m.factory.Start(ctx.Done())
 	return informer
 }
@@ -170,8 +178,10 @@ func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKin
 // Ensure creates an object. If the TrainJob already owns the object and update is true, Ensure updates
 // its spec. It returns a *trainjob.ReasonError if the cluster does not support the kind or a field.
 func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *unstructured.Unstructured, update bool) error {
-	kind, name := desired.GroupVersionKind(), desired.GetName()
+	kind := desired.GroupVersionKind()
+	name := desired.GetName()
 	client := m.resource(kind, job.Namespace)
+
 	// The API server silently drops a field whose feature gate is disabled. Use a dry run to detect this, because
 	// creating and deleting the object would trigger another sync immediately and cause a hot loop.
 	if gated := rendergang.DroppedFields(desired, &unstructured.Unstructured{}); len(gated) > 0 {
@@ -181,24 +191,29 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 				"and kube-scheduler, or change the runtime's spec.scheduling and recreate the TrainJob.", strings.Join(gated, ", "), kind.Kind)
 		}
 	}
+
 	actual, err := client.Create(ctx, desired, metav1.CreateOptions{})
 	created := err == nil
 	if apierrors.IsAlreadyExists(err) {
 		actual, err = client.Get(ctx, name, metav1.GetOptions{})
 	}
+
 	if controller.KindNotServed(err) {
-		return trainjob.Errorf(trainer.ReasonCreationFailed, "The API server does not serve %s in %s: %s. Creation will be retried within a minute.",
+		return trainjob.Errorf(trainer.ReasonCreationFailed,
+			"The API server does not serve %s in %s: %s. Creation will be retried within a minute.",
 			kind.Kind, kind.GroupVersion(), rendergang.InstallHint(kind))
 	}
 	if err != nil {
 		return fmt.Errorf("failed to create %s %q: %w", kind.Kind, name, err)
 	}
+
 	if err := trainjob.CheckOwner(job, kind.Kind, actual, trainer.ReasonJobSetConflict); err != nil {
 		return err
 	}
 	if actual.GetDeletionTimestamp() != nil {
 		return controller.ErrStale
 	}
+
 	if len(rendergang.DroppedFields(desired, actual)) > 0 {
 		// The dropped fields are immutable, so delete the object and recreate it in the next sync.
 		if err := m.Delete(ctx, fromUnstructured(actual)); err != nil {
@@ -206,12 +221,15 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 		}
 		return controller.ErrStale
 	}
+
 	// DeepDerivative ignores the fields defaulted during admission.
 	if created || !update || equality.Semantic.DeepDerivative(desired.Object["spec"], actual.Object["spec"]) {
 		return nil
 	}
+
 	actual.Object["spec"] = desired.Object["spec"]
 	unstructured.RemoveNestedField(actual.Object, "metadata", "annotations", annotationSucceededPods)
+
 	_, err = client.Update(ctx, actual, metav1.UpdateOptions{})
 	if apierrors.IsInvalid(err) {
 		// An immutable field has changed, so delete the object and recreate it in the next sync.
@@ -223,6 +241,7 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 	if err != nil {
 		return fmt.Errorf("failed to update %s %q: %w", kind.Kind, name, err)
 	}
+
 	return nil
 }
 
@@ -232,20 +251,30 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 func (m *Manager) ExcludeSucceeded(ctx context.Context, group *Object, succeeded int64, unscheduledPods bool) error {
 	size := group.MinCount + group.SucceededPods
 	succeeded = min(succeeded, size-1)
-	if group.MinCount == 0 || succeeded == group.SucceededPods || (succeeded > group.SucceededPods && !unscheduledPods) {
+	if group.MinCount == 0 || succeeded == group.SucceededPods {
 		return nil
 	}
-	patch := fmt.Appendf(nil, `{"metadata":{"resourceVersion":%q,"annotations":{%q:"%d"}},"spec":{"schedulingPolicy":{"gang":{"minCount":%d}}}}`,
-		group.ResourceVersion, annotationSucceededPods, succeeded, size-succeeded)
-	if _, err := m.resource(group.Kind, group.Namespace).Patch(ctx, group.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
+
+	shrinks := succeeded > group.SucceededPods
+	if shrinks && !unscheduledPods {
+		return nil
+	}
+
+	const format = `{"metadata":{"resourceVersion":%q,"annotations":{%q:"%d"}},"spec":{"schedulingPolicy":{"gang":{"minCount":%d}}}}`
+	patch := fmt.Appendf(nil, format, group.ResourceVersion, annotationSucceededPods, succeeded, size-succeeded)
+
+	client := m.resource(group.Kind, group.Namespace)
+	if _, err := client.Patch(ctx, group.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
 		return fmt.Errorf("failed to resize PodGroup %q: %w", group.Name, err)
 	}
+
 	return nil
 }
 
 // Delete deletes an object with a UID precondition. NotFound errors are ignored.
 func (m *Manager) Delete(ctx context.Context, obj *Object) error {
-	err := m.resource(obj.Kind, obj.Namespace).Delete(ctx, obj.Name, metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(obj.UID))})
+	options := metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(obj.UID))}
+	err := m.resource(obj.Kind, obj.Namespace).Delete(ctx, obj.Name, options)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("failed to delete %s %q: %w", obj.Kind.Kind, obj.Name, err)
 	}
