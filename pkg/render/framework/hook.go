@@ -25,14 +25,17 @@ func workerHookEnabled(in Input) (bool, field.ErrorList) {
 	if in.Policy.Torch.WorkerHook != trainer.WorkerHookEnabled || nodeEnv(in, envPythonExec) != nil {
 		return false, nil
 	}
+
 	env := nodeEnv(in, trainer.EnvWorkerHook)
 	if env == nil {
 		return true, nil
 	}
+
 	switch value := trainer.WorkerHookMode(env.Value); value {
 	case trainer.WorkerHookEnabled, trainer.WorkerHookDisabled:
 		return value == trainer.WorkerHookEnabled, nil
 	}
+
 	return false, field.ErrorList{field.NotSupported(field.NewPath("spec", "trainer", "env").Key(env.Name), env.Value,
 		[]trainer.WorkerHookMode{trainer.WorkerHookEnabled, trainer.WorkerHookDisabled})}
 }
@@ -40,11 +43,13 @@ func workerHookEnabled(in Input) (bool, field.ErrorList) {
 // addWorkerHook mounts the worker hook in the training container, and makes torchrun start its workers through it.
 func addWorkerHook(in Input, node *ContainerMutation, out *Output) {
 	node.Mounts = append(node.Mounts, corev1.VolumeMount{Name: hookVolume, MountPath: workerhook.MountPath, ReadOnly: true})
+
 	executable := workerhook.Executable
 	if HasGPUs(&in.Node.Resources) {
 		executable = workerhook.ExecutableWithoutShell // Hardened images have no shell, and GPU nodes do not emulate the image.
 	}
 	node.Env = append(node.Env, corev1.EnvVar{Name: envPythonExec, Value: executable})
+
 	if deadline := in.ProgressDeadlineSeconds; deadline != nil {
 		node.Env = append(node.Env, corev1.EnvVar{Name: envProgressDeadline, Value: strconv.Itoa(int(*deadline))})
 	}
