@@ -1,0 +1,154 @@
+package archive
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+)
+
+// modTime is the time of all entries, so that the same files yield the same archive. Python cannot build a wheel from
+// files that are older than 1980.
+var modTime = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+// Pack returns the selected files as a gzip-compressed tar archive. It stops with a *TooLargeError as soon as the archive
+// exceeds limit bytes.
+func (d *Directory) Pack(limit int) ([]byte, error) {
+	out := &limitedBuffer{limit: limit}
+
+	err := d.write(out)
+	if errors.Is(err, errLimitExceeded) {
+		return nil, d.tooLarge(fmt.Sprintf("exceeds %s after compression", FormatSize(int64(limit))))
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	return out.data.Bytes(), nil
+}
+
+func (d *Directory) write(out io.Writer) error {
+	compressor := gzip.NewWriter(out)
+	archive := tar.NewWriter(compressor)
+	for _, name := range d.paths() {
+		if err := d.writeEntry(archive, name); err != nil {
+			return err
+		}
+	}
+
+	if err := archive.Close(); err != nil {
+		return err
+	}
+
+	return compressor.Close()
+}
+
+// writeEntry adds one path. Like git, it keeps only the executable bit of the mode.
+func (d *Directory) writeEntry(archive *tar.Writer, name string) error {
+	e := d.entries[name]
+	header := &tar.Header{Name: name, Mode: 0o755, ModTime: modTime}
+
+	switch {
+	case e.info.IsDir():
+		header.Typeflag = tar.TypeDir
+		return archive.WriteHeader(header)
+	case e.link != "":
+		header.Typeflag = tar.TypeSymlink
+		header.Linkname = e.link
+		return archive.WriteHeader(header)
+	case e.info.Mode()&0o100 == 0 && runtime.GOOS != "windows": // Windows has no such bit.
+		header.Mode = 0o644
+	}
+
+	file, err := os.Open(filepath.Join(d.root, name))
+	if err != nil {
+		return unreadable(err)
+	}
+	defer file.Close()
+
+	// An editor may have saved the file since the scan.
+	info, err := file.Stat()
+	if err != nil {
+		return unreadable(err)
+	}
+
+	header.Size = info.Size()
+	if err := archive.WriteHeader(header); err != nil {
+		return err
+	}
+
+	if _, err := io.CopyN(archive, file, header.Size); err != nil {
+		return fmt.Errorf("failed to pack %s: %w", name, err)
+	}
+
+	return nil
+}
+
+var errLimitExceeded = errors.New("size limit exceeded")
+
+type limitedBuffer struct {
+	data  bytes.Buffer
+	limit int
+}
+
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if b.data.Len()+len(p) > b.limit {
+		return 0, errLimitExceeded
+	}
+
+	return b.data.Write(p)
+}
+
+// TooLargeError reports that a directory exceeds a limit. Its message lists the largest paths, one per line.
+type TooLargeError struct {
+	message string
+}
+
+func (e *TooLargeError) Error() string { return e.message }
+
+const maxListedPaths = 5
+
+func (d *Directory) tooLarge(problem string) error {
+	sizes := map[string]int64{}
+	largestFile := map[string]string{}
+	for name, e := range d.entries {
+		if !e.info.Mode().IsRegular() {
+			continue
+		}
+
+		top := strings.SplitAfter(name, "/")[0]
+		sizes[top] += e.info.Size()
+		if other := d.entries[largestFile[top]]; other == nil || e.info.Size() > other.info.Size() {
+			largestFile[top] = name
+		}
+	}
+
+	largest := slices.Sorted(maps.Keys(sizes))
+	slices.SortStableFunc(largest, func(a, b string) int { return cmp.Compare(sizes[b], sizes[a]) })
+
+	var message strings.Builder
+	fmt.Fprintf(&message, "directory %s %s. The largest paths are:", d.root, problem)
+	for _, top := range largest[:min(len(largest), maxListedPaths)] {
+		fmt.Fprintf(&message, "\n%10s  %s", FormatSize(sizes[top]), top)
+		if file := largestFile[top]; file != top {
+			fmt.Fprintf(&message, " (%s in %s)", FormatSize(d.entries[file].info.Size()), file)
+		}
+	}
+
+	return &TooLargeError{message: message.String()}
+}
+
+// FormatSize formats a number of bytes, as in "41 KiB".
+func FormatSize(n int64) string { return humanize.IBytes(uint64(n)) }
