@@ -13,7 +13,8 @@ import time
 import traceback
 
 from trainjob_output import EXCEPTION, PEER_ERROR, TerminationLog, optional
-from trainjob_watcher import Watcher
+from trainjob_sampler import Server
+from trainjob_watcher import Watcher, start_hidden_thread
 
 # Matches an exception that only says that another process has gone away or did not respond in time.
 PEER_ERROR_PATTERN = (
@@ -109,3 +110,5 @@ def install():
     sys.excepthook = hook.excepthook
     atexit.register(hook.exit)
     hook.watcher.start()
+    with optional("stack sampling"):
+        start_hidden_thread(Server(hook.watcher).serve)

@@ -37,6 +37,15 @@ def find_pod_index(env):
     return int(rank) if rank.isdigit() else None
 
 
+def start_hidden_thread(target):
+    # The thread inherits this mask. Otherwise, the kernel would deliver the signals that the script blocks to it.
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    try:
+        _thread.start_new_thread(target, ())  # A script that joins all of threading.enumerate() must not wait for it.
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
 class Watcher:
     def __init__(self, env, output):
         self.env = env
@@ -70,12 +79,7 @@ class Watcher:
             lock.release()
 
         if lock.acquire(blocking=False):
-            # The thread inherits this mask. Otherwise, the kernel would deliver the signals that the script blocks to it.
-            mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-            try:
-                _thread.start_new_thread(run, ())  # A script that joins all of threading.enumerate() must not wait for it.
-            finally:
-                signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+            start_hidden_thread(run)
 
     def close(self):
         """Waits for the threads. The process aborts if one of them returns from PyTorch while the interpreter shuts down."""

@@ -1,0 +1,2 @@
+// Package stacks groups the workers of a TrainJob by where their main threads spend their time.
+package stacks
