@@ -24,11 +24,10 @@ metadata:
 spec:
   version: $VERSION
   homepage: https://github.com/trainjob/controller
-  shortDescription: Inspect and manage TrainJobs
+  shortDescription: Run, inspect and manage TrainJobs
   description: |
-    Shows the status of a TrainJob and why it is pending, down to the pod and node. Explains the
-    origin of each environment variable, argument and volume in its pods, and prints its timeline
-    and its logs by rank. Suspends, resumes and reruns TrainJobs.
+    Runs the code in a directory as a TrainJob, and follows its logs. Shows why a TrainJob is
+    pending, slow, stuck or failed. Suspends, resumes and reruns TrainJobs.
   platforms:
 YAML
 for platform in ${PLATFORMS//,/ }; do # Also accept the comma-separated form that make image uses.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints the worker hook and checks its formatting. If Ruff is not cached, it is installed from conda-forge. Without
+# Lints the Python code and checks its formatting. If Ruff is not cached, it is installed from conda-forge. Without
 # micromamba, mamba or conda, the check is skipped.
 #
 # Usage: hack/python-lint.sh [--fix]
@@ -17,9 +17,10 @@ if [[ ! -x $root/bin/ruff ]]; then
 fi
 
 export RUFF_NO_CACHE=true
+files=(--config ruff.toml . ../cli/launch)
 if [[ ${1:-} == --fix ]]; then
-  "$root/bin/ruff" format
-  exec "$root/bin/ruff" check --fix
+  "$root/bin/ruff" format "${files[@]}"
+  exec "$root/bin/ruff" check --fix "${files[@]}"
 fi
-"$root/bin/ruff" format --diff
-"$root/bin/ruff" check
+"$root/bin/ruff" format --diff "${files[@]}"
+"$root/bin/ruff" check "${files[@]}"

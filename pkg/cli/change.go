@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -40,6 +39,13 @@ const (
 // setup is like setupJobCommand, and adds the flags.
 func (o *changeOptions) setup(cmd *cobra.Command, run func(ctx context.Context, c *cluster, name string) error) *cobra.Command {
 	o.setupJobCommand(cmd, run)
+	o.addChangeFlags(cmd)
+
+	return cmd
+}
+
+// addChangeFlags adds --output and --dry-run. cmd.Args must be set.
+func (o *changeOptions) addChangeFlags(cmd *cobra.Command) {
 	o.printer = o.addPrinter(cmd, "")
 	cmd.Flags().StringVar(&o.dryRun, "dry-run", dryRunNone, `Must be "none", "server" or "client". `+
 		"If client, only print the result. If server, send the request without persisting the change.")
@@ -50,7 +56,6 @@ func (o *changeOptions) setup(cmd *cobra.Command, run func(ctx context.Context, 
 		}
 		return nil
 	})
-	return cmd
 }
 
 // dryRunOption returns the DryRun option of a request.
@@ -101,6 +106,7 @@ func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name string,
 	if err != nil {
 		return err
 	}
+
 	operation := map[bool]string{true: "suspended", false: "resumed"}[suspend]
 	switch {
 	case trainjob.IsFinished(job):
@@ -117,9 +123,11 @@ func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name string,
 			return err
 		}
 	}
+
 	if queue := job.Labels[trainer.LabelKueueQueueName]; queue != "" {
 		fmt.Fprintf(o.ErrOut, "Warning: TrainJob %s is managed by Kueue (queue %q), which may override spec.suspend\n", name, queue)
 	}
+
 	return o.print(job, operation)
 }
 
@@ -136,6 +144,7 @@ func newRerunCommand(parent *options) *cobra.Command {
 		Use:   "rerun NAME...",
 		Short: "Create a new TrainJob from an existing one",
 		Long: `Create a new TrainJob with the spec of an existing one and the current version of its runtime.
+Code that the run command has uploaded is copied.
 
 Fields that are managed by other controllers are not copied. These include owner references,
 finalizers, spec fields set by Kueue, and prefixed labels and annotations (for example, from
@@ -150,6 +159,7 @@ prefixed keys, use --keep.`,
   # Print the new TrainJob without creating it
   kubectl trainjob rerun bert --name=bert-large --dry-run=client -o yaml`,
 	}, o.rerun)
+
 	cmd.Flags().StringSliceVar(&o.keep, "keep", nil, "Label or annotation key to copy, or a key prefix that ends in a slash. Can be repeated.")
 	cmd.Flags().StringVar(&o.name, "name", "", "Name of the new TrainJob. Defaults to the existing name with the next unused numeric suffix.")
 	cmd.Args = cobra.MatchAll(cmd.Args, func(_ *cobra.Command, args []string) error {
@@ -158,6 +168,7 @@ prefixed keys, use --keep.`,
 		}
 		return nil
 	})
+
 	return cmd
 }
 
@@ -170,15 +181,27 @@ func (o *rerunOptions) rerun(ctx context.Context, c *cluster, old string) error 
 	if len(omitted) > 0 {
 		fmt.Fprintf(o.ErrOut, "Warning: labels and annotations not copied (use --keep to copy them): %s\n", strings.Join(omitted, ", "))
 	}
-	options := metav1.CreateOptions{FieldManager: fieldManager, DryRun: o.dryRunOption()}
+
+	code, err := c.readCode(ctx, job)
+	if err != nil {
+		return err
+	}
+
 	for n := 2; ; n++ {
-		newJob.Name = cmp.Or(o.name, nextName(old, n))
-		if o.dryRun == dryRunClient {
-			return o.print(newJob, "created")
+		newJob.Name = o.name
+		if o.name == "" {
+			newJob.Name = nextName(old, n)
 		}
-		created, err := c.trainer.TrainJobs(c.namespace).Create(ctx, newJob, options)
+
+		// The copy gets its own Secret, so that it survives the deletion of the original.
+		if source := findArchive(newJob); source != nil {
+			source.SecretName = generateSecretName(newJob)
+		}
+
+		secret := newCodeSecret(newJob, code)
+		created, err := o.create(ctx, c, newJob, secret)
 		if err == nil {
-			return o.print(created, "created")
+			return o.printCreated(created, secret)
 		}
 		if !apierrors.IsAlreadyExists(err) || o.name != "" || n > maxNameSuffixes {
 			return err
@@ -196,10 +219,15 @@ var kueueKeyPrefixes = []string{
 // prefixed key is copied only if it is listed in keep or kueueKeyPrefixes.
 func copyForRerun(old *trainer.TrainJob, keep []string) (*trainer.TrainJob, []string) {
 	job := &trainer.TrainJob{Spec: *old.Spec.DeepCopy()}
-	job.APIVersion, job.Kind = trainer.SchemeGroupVersion.String(), trainer.TrainJobKind
-	job.Namespace, job.Labels, job.Annotations = old.Namespace, maps.Clone(old.Labels), maps.Clone(old.Annotations)
+	job.APIVersion = trainer.SchemeGroupVersion.String()
+	job.Kind = trainer.TrainJobKind
+	job.Namespace = old.Namespace
+	job.Labels = maps.Clone(old.Labels)
+	job.Annotations = maps.Clone(old.Annotations)
 	delete(job.Annotations, corev1.LastAppliedConfigAnnotation)
-	kept, omitted := sets.New(keep...).Insert(kueueKeyPrefixes...), sets.New[string]()
+
+	kept := sets.New(keep...).Insert(kueueKeyPrefixes...)
+	omitted := sets.New[string]()
 	for _, values := range []map[string]string{job.Labels, job.Annotations} {
 		for key := range values {
 			if prefix, _, found := strings.Cut(key, "/"); found && !kept.HasAny(key, prefix+"/") {
@@ -208,16 +236,20 @@ func copyForRerun(old *trainer.TrainJob, keep []string) (*trainer.TrainJob, []st
 			}
 		}
 	}
+
 	job.Spec.Suspend = nil
 	if trainjob.IsQueued(job) {
 		job.Spec.ManagedBy = nil // Kueue sets it again if the queue still uses MultiKueue.
 	}
+
 	job.Spec.RuntimePatches = slices.DeleteFunc(job.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool {
 		return p.Manager == trainer.ManagerKueue
 	})
+
 	for i := range job.Spec.RuntimePatches {
 		job.Spec.RuntimePatches[i].Time = nil // set by the webhook
 	}
+
 	return job, sets.List(omitted)
 }
 

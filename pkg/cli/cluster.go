@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
+	_ "k8s.io/client-go/plugin/pkg/client/auth" // Accept the same kubeconfigs as kubectl.
 	"k8s.io/client-go/rest"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -32,6 +32,7 @@ import (
 // cluster holds the API clients and the selected namespace.
 type cluster struct {
 	namespace string
+	config    *rest.Config
 	trainer   trainerclient.TrainerV1alpha1Interface
 	core      kubernetes.Interface
 	dynamic   dynamic.Interface
@@ -46,16 +47,26 @@ func (o *options) connect() (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// Commands send requests in bursts. Avoid delays from client-side throttling.
-	config.QPS, config.Burst = 100, 200
+	config.QPS = 100
+	config.Burst = 200
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
-	c := &cluster{}
+
+	c := &cluster{config: config}
 	var errs [4]error
 	c.namespace, _, errs[0] = o.config.ToRawKubeConfigLoader().Namespace()
 	c.trainer, errs[1] = trainerclient.NewForConfig(config)
 	c.core, errs[2] = kubernetes.NewForConfig(config)
 	c.dynamic, errs[3] = dynamic.NewForConfig(config)
+
 	return c, cmp.Or(errs[:]...)
+}
+
+// warn prints a warning, unless the API server or an earlier call has reported the same one.
+func (c *cluster) warn(text string) {
+	const miscellaneousWarning = 299 // The only code that the handler prints.
+	c.config.WarningHandler.HandleWarningHeader(miscellaneousWarning, "", text)
 }
 
 // completeJobNames returns the names of the TrainJobs in the namespace for shell completion.
@@ -64,16 +75,20 @@ func (o *options) completeJobNames(cmd *cobra.Command, args []string, _ string) 
 	if err != nil || (len(args) > 0 && !acceptsSeveralNames(cmd)) {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
+
 	ctx, cancel := context.WithTimeout(cmd.Context(), 3*time.Second)
 	defer cancel()
+
 	jobs, err := c.trainer.TrainJobs(c.namespace).List(ctx, metav1.ListOptions{Limit: 500})
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
+
 	var names []string
 	for _, job := range jobs.Items {
 		names = append(names, job.Name)
 	}
+
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
@@ -87,6 +102,7 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 	if err != nil {
 		return nil, err
 	}
+
 	o := &inspect.Objects{Job: job}
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -99,6 +115,7 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 			}
 		})
 	}
+
 	read("runtime snapshot", func() error {
 		cm, err := get(ctx, c, "configmaps", c.core.CoreV1().ConfigMaps(c.namespace), runtimesnapshot.Name(name))
 		if err == nil && trainjob.GetOwnership(job, cm) == trainjob.Owned {
@@ -106,6 +123,7 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 		}
 		return err
 	})
+
 	// The edit role need not include runtimes and Workloads, which only add detail.
 	read("runtime", func() error { return ignoreForbidden(c.readRuntime(ctx, o)) })
 	read("Kueue Workload", func() error { return ignoreForbidden(c.readWorkload(ctx, o)) })
@@ -115,17 +133,21 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 		slices.SortFunc(o.Events, func(a, b corev1.Event) int { return cmp.Compare(a.Name, b.Name) })
 		return err
 	})
+
 	read("Jobs", func() (err error) {
-		o.Jobs, err = list[batchv1.Job](ctx, c, "jobs", c.core.BatchV1().Jobs(c.namespace), listOptionsForJobSets(name))
+		o.Jobs, err = list[batchv1.Job](ctx, c, "jobs", c.core.BatchV1().Jobs(c.namespace), listOptionsForJobSet(name))
 		return err
 	})
+
 	read("pods", func() (err error) {
 		o.Pods, err = c.listPods(ctx, name)
 		return err
 	})
+
 	all.Wait()
 	removeStaleObjects(o)
 	slices.Sort(o.ReadErrors)
+
 	return o, ctx.Err()
 }
 
@@ -136,13 +158,13 @@ func ignoreForbidden(err error) error {
 	return err
 }
 
-// listOptionsForJobSets selects the Jobs and pods that belong to the named JobSets, or to any JobSet if no names are given.
-func listOptionsForJobSets(names ...string) metav1.ListOptions {
-	return metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + textIf(len(names) > 0, " in ("+strings.Join(names, ",")+")")}
+// listOptionsForJobSet selects the Jobs and pods that belong to a JobSet.
+func listOptionsForJobSet(name string) metav1.ListOptions {
+	return metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + name}
 }
 
-func (c *cluster) listPods(ctx context.Context, names ...string) ([]corev1.Pod, error) {
-	return list[corev1.Pod](ctx, c, "pods", c.core.CoreV1().Pods(c.namespace), listOptionsForJobSets(names...))
+func (c *cluster) listPods(ctx context.Context, name string) ([]corev1.Pod, error) {
+	return list[corev1.Pod](ctx, c, "pods", c.core.CoreV1().Pods(c.namespace), listOptionsForJobSet(name))
 }
 
 // getRuntime reads the current version of a runtime.
@@ -154,10 +176,12 @@ func (c *cluster) getRuntime(ctx context.Context, id objectID) (*runtimesnapshot
 		}
 		return runtimesnapshot.FromTrainingRuntime(r), nil
 	}
+
 	r, err := get(ctx, c, "clustertrainingruntimes", c.trainer.ClusterTrainingRuntimes(), id.name)
 	if err != nil {
 		return nil, err
 	}
+
 	return runtimesnapshot.FromClusterTrainingRuntime(r), nil
 }
 
@@ -181,12 +205,15 @@ func removeStaleObjects(o *inspect.Objects) {
 			newest = m
 		}
 	}
+
 	for i := range o.Jobs {
 		consider(&o.Jobs[i].ObjectMeta)
 	}
+
 	for i := range o.Pods {
 		consider(&o.Pods[i].ObjectMeta)
 	}
+
 	stale := func(m *metav1.ObjectMeta) bool {
 		return m.CreationTimestamp.Before(&o.Job.CreationTimestamp) || m.Labels[jobset.JobSetUIDKey] != newest.Labels[jobset.JobSetUIDKey]
 	}
@@ -200,6 +227,7 @@ func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err err
 	if !trainjob.IsQueued(o.Job) {
 		return nil
 	}
+
 	o.Queue = &inspect.Queue{Name: o.Job.Labels[trainer.LabelKueueQueueName]}
 	var workloads []unstructured.Unstructured
 	for _, version := range []string{"v1beta2", "v1beta1"} {
@@ -210,9 +238,11 @@ func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err err
 			break
 		}
 	}
+
 	if len(workloads) == 0 {
 		return err
 	}
+
 	var workload struct {
 		Status struct {
 			Conditions  []metav1.Condition `json:"conditions"`
@@ -220,10 +250,13 @@ func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err err
 		} `json:"status"`
 	}
 	err = runtime.DefaultUnstructuredConverter.FromUnstructured(workloads[0].Object, &workload)
-	o.Queue.Workload, o.Queue.Admitted = workloads[0].GetName(), meta.IsStatusConditionTrue(workload.Status.Conditions, "Admitted")
+	o.Queue.Workload = workloads[0].GetName()
+	o.Queue.Admitted = meta.IsStatusConditionTrue(workload.Status.Conditions, "Admitted")
 	o.Queue.Cluster = workload.Status.ClusterName
+
 	if quota := meta.FindStatusCondition(workload.Status.Conditions, "QuotaReserved"); quota != nil && quota.Status == metav1.ConditionFalse {
 		o.Queue.Message = quota.Message
 	}
+
 	return err
 }

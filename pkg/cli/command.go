@@ -23,26 +23,40 @@ import (
 type options struct {
 	// IOStreams holds the standard streams. Control characters are stripped from the output.
 	genericiooptions.IOStreams
-	// rawOut is the unfiltered output stream, used to write terminal escape sequences.
-	rawOut io.Writer
+	// stdout and stderr are Out and ErrOut.
+	stdout *writer
+	stderr *writer
 	config *genericclioptions.ConfigFlags
 }
 
-// Run executes a command line and returns the exit code: 0 on success and 1 on error.
+// exitInterrupted is the exit code after Ctrl-C, as in shells.
+const exitInterrupted = 130
+
+// Run executes a command line and returns the exit code: 0 on success, 1 on error and 130 after an interrupt.
 func Run(args []string, streams genericiooptions.IOStreams) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	context.AfterFunc(ctx, stop) // A second signal ends the process at once.
+
+	return RunContext(ctx, args, streams)
+}
+
+// RunContext is like Run, but is interrupted by ctx instead of by signals.
+func RunContext(ctx context.Context, args []string, streams genericiooptions.IOStreams) int {
 	cmd := NewCommand(streams)
 	cmd.SetArgs(args)
+
 	err := cmd.ExecuteContext(ctx)
 	switch {
 	case err == nil:
 		return 0
 	case errors.Is(err, errAlreadyReported):
-	case ctx.Err() != nil: // interrupted by the user
+	case ctx.Err() != nil:
+		return exitInterrupted
 	default:
 		printError(streams.ErrOut, err)
 	}
+
 	return 1
 }
 
@@ -55,16 +69,25 @@ var errAlreadyReported = errors.New("already reported")
 
 // NewCommand returns the root command of the plugin.
 func NewCommand(streams genericiooptions.IOStreams) *cobra.Command {
-	o := &options{rawOut: streams.Out, config: genericclioptions.NewConfigFlags(true)}
-	o.In, o.Out, o.ErrOut = streams.In, &writer{out: streams.Out}, &writer{out: streams.ErrOut}
+	stdout, stderr := newWriters(streams)
+	o := &options{
+		IOStreams: genericiooptions.IOStreams{In: streams.In, Out: stdout, ErrOut: stderr},
+		stdout:    stdout,
+		stderr:    stderr,
+		config:    genericclioptions.NewConfigFlags(true),
+	}
+
 	cmd := &cobra.Command{
 		Use:   "kubectl-trainjob",
-		Short: "Inspect and manage TrainJobs",
-		Long: `Inspect and manage Kubeflow TrainJobs.
+		Short: "Run, inspect and manage TrainJobs",
+		Long: `Run, inspect and manage Kubeflow TrainJobs.
 
-Find out why a TrainJob is pending, print its logs, and suspend, resume or rerun it.
+Run a directory as a TrainJob, print its logs, and find out why it is pending, slow or stuck.
 The plugin uses your kubeconfig credentials and reports any permissions that you are missing.`,
-		Example: `  # Show the status of the TrainJob bert
+		Example: `  # Run train.py on two nodes
+  kubectl trainjob run --nodes 2 -- train.py
+
+  # Show the status of the TrainJob bert
   kubectl trainjob status bert
 
   # Stream its logs
@@ -74,12 +97,25 @@ The plugin uses your kubeconfig credentials and reports any permissions that you
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
+
 	cmd.SetIn(streams.In)
 	cmd.SetOut(streams.Out)
 	cmd.SetErr(streams.ErrOut)
 	o.config.AddFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newStatusCommand(o), newRenderCommand(o), newLogsCommand(o), newSuspendCommand(o),
-		newResumeCommand(o), newRerunCommand(o), newHistoryCommand(o), newConvertCommand(o), newVersionCommand(o))
+	cmd.AddCommand(
+		newRunCommand(o),
+		newLogsCommand(o),
+		newStatusCommand(o),
+		newStacksCommand(o),
+		newRenderCommand(o),
+		newSuspendCommand(o),
+		newResumeCommand(o),
+		newRerunCommand(o),
+		newHistoryCommand(o),
+		newConvertCommand(o),
+		newVersionCommand(o),
+	)
+
 	return cmd
 }
 
@@ -111,6 +147,7 @@ func (o *options) forEachName(ctx context.Context, args []string, run func(name 
 		printError(o.ErrOut, err)
 		result = errAlreadyReported
 	}
+
 	return result
 }
 

@@ -1,6 +1,6 @@
 // Package cli implements the kubectl plugin for TrainJobs.
 //
 // The plugin runs with the user's permissions and reports any resources that it cannot read. It fetches and
-// prints objects, and uses package inspect to interpret them. Only the suspend, resume and rerun
+// prints objects, and uses package inspect to interpret them. Only the run, suspend, resume and rerun
 // commands write to the cluster.
 package cli

@@ -18,10 +18,12 @@ func errorWithHint(err error) string {
 	if opErr, ok := errors.AsType[*net.OpError](err); ok && opErr.Op == "dial" {
 		return fmt.Sprintf("%v; check that the API server is running at this address (kubectl config view --minify)", err)
 	}
+
 	statusErr, ok := errors.AsType[*apierrors.StatusError](err)
 	if !ok {
 		return err.Error()
 	}
+
 	details := statusErr.ErrStatus.Details
 	switch {
 	case apierrors.IsAlreadyExists(err):
@@ -39,6 +41,7 @@ func errorWithHint(err error) string {
 	case strings.HasSuffix(details.Kind, "trainingruntimes"):
 		return fmt.Sprintf("%v: check the name and kind in spec.runtimeRef", err)
 	}
+
 	return err.Error()
 }
 

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"text/tabwriter"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/cli-runtime/pkg/printers"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -82,6 +84,7 @@ func (p *printer) printView(data any, text func(io.Writer) error, names ...strin
 		}
 		return cmp.Or(errs...)
 	}
+
 	return p.printData(p.out, data)
 }
 
@@ -136,16 +139,66 @@ type writer struct {
 	mu  sync.Mutex
 	out io.Writer
 	err error
+	// showsProgress is true while the cursor is on a line of printProgress. It is nil unless out is a terminal, and shared
+	// between the writers of a terminal.
+	showsProgress *atomic.Bool
+}
+
+// Escape sequences for a line that is redrawn.
+const (
+	clearLine   = "\x1b[K"
+	disableWrap = "\x1b[?7l"
+	enableWrap  = "\x1b[?7h"
+)
+
+// newWriters returns the writers for standard output and standard error.
+func newWriters(streams genericiooptions.IOStreams) (stdout, stderr *writer) {
+	stdout = &writer{out: streams.Out}
+	stderr = &writer{out: streams.ErrOut}
+
+	showsProgress := &atomic.Bool{}
+	for _, w := range []*writer{stdout, stderr} {
+		if printers.IsTerminal(w.out) {
+			w.showsProgress = showsProgress
+		}
+	}
+
+	return stdout, stderr
 }
 
 func (w *writer) Write(p []byte) (int, error) {
+	text := stripControlCharacters(string(p))
+	if w.showsProgress != nil && w.showsProgress.Swap(false) {
+		text = clearLine + text
+	}
+
+	return len(p), w.writeRaw(text)
+}
+
+// printProgress prints a line. On a terminal, the next output replaces it.
+func (w *writer) printProgress(line string) error {
+	line = stripControlCharacters(line)
+	if w.showsProgress == nil {
+		return w.writeRaw(line + "\n")
+	}
+
+	defer w.showsProgress.Store(true)
+
+	return w.writeRaw(clearLine + disableWrap + line + enableWrap + "\r")
+}
+
+func (w *writer) writeRaw(text string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.err == nil && len(p) > 0 {
-		_, w.err = io.WriteString(w.out, stripControlCharacters(string(p)))
+
+	if w.err == nil && text != "" {
+		_, w.err = io.WriteString(w.out, text)
 	}
-	return len(p), w.err
+
+	return w.err
 }
+
+func (w *writer) hasFailed() bool { return w.writeRaw("") != nil }
 
 func (w *writer) printf(format string, args ...any) { fmt.Fprintf(w, format, args...) }
 

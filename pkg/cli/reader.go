@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
+	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apimachinery/pkg/watch"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -49,11 +51,11 @@ type watchCache struct {
 func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(context.Context) (done bool, err error)) error {
 	ctx, stopWatches := context.WithCancel(ctx)
 	defer stopWatches()
+
 	c.changed = make(chan struct{}, 1)
 	for first, warned := true, false; ; first = false {
 		done, err := step(ctx)
-		_, unreachable := errors.AsType[*url.Error](err)
-		outage := unreachable || apierrors.IsTooManyRequests(err) || apierrors.IsInternalError(err) || apierrors.IsServiceUnavailable(err)
+		outage := isOutage(err)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -64,6 +66,7 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 		case done || err != nil:
 			return err
 		}
+
 		warned = outage
 		time.Sleep(100 * time.Millisecond) // Coalesce bursts of changes.
 		select {
@@ -74,6 +77,20 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 	}
 }
 
+// isOutage reports whether a request failed because of the connection or of a temporary problem of the API server.
+func isOutage(err error) bool {
+	if _, ok := errors.AsType[net.Error](err); ok || errors.Is(err, io.ErrUnexpectedEOF) || utilnet.IsHTTP2ConnectionLost(err) {
+		return true
+	}
+
+	status, ok := errors.AsType[*apierrors.StatusError](err)
+	if !ok {
+		return false
+	}
+
+	return status.ErrStatus.Code >= http.StatusInternalServerError || status.ErrStatus.Code == http.StatusTooManyRequests
+}
+
 // list returns the selected objects in no particular order. resource is the cache key, so it must uniquely identify the client.
 func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource string, client listWatcher[L], opts metav1.ListOptions) ([]T, error) {
 	s := &watchCache{}
@@ -81,11 +98,14 @@ func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource str
 		known, _ := c.sources.LoadOrStore([3]string{resource, opts.LabelSelector, opts.FieldSelector}, s)
 		s = known.(*watchCache)
 	}
+
 	s.Lock()
 	defer s.Unlock()
+
 	if s.err != nil {
 		return nil, s.err
 	}
+
 	if s.objects == nil {
 		response, err := client.List(ctx, opts)
 		var changes watch.Interface
@@ -99,10 +119,12 @@ func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource str
 		if err != nil {
 			return nil, err
 		}
+
 		s.objects = map[types.UID]runtime.Object{}
 		if changes != nil {
 			go s.apply(changes, opts.FieldSelector != "", c.changed)
 		}
+
 		if err := meta.EachListItem(response, func(object runtime.Object) error {
 			s.objects[object.(metav1.Object).GetUID()] = object
 			return nil
@@ -110,40 +132,49 @@ func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource str
 			return nil, err
 		}
 	}
+
 	items := make([]T, 0, len(s.objects))
 	for _, object := range s.objects {
 		items = append(items, *any(object).(*T))
 	}
+
 	return items, nil
 }
 
 // apply updates the cache until the watch ends, and then clears the cache so that the next read starts a new watch.
 func (s *watchCache) apply(changes watch.Interface, byName bool, changed chan<- struct{}) {
 	defer changes.Stop()
+
 	for change := range changes.ResultChan() {
 		object, ok := change.Object.(metav1.Object)
 		if !ok {
 			break // The API server sent an error.
 		}
+
 		job, isJob := object.(*trainer.TrainJob)
 		s.Lock()
 		s.objects[object.GetUID()] = change.Object
+
 		// A TrainJob with a short TTL can finish and be deleted between two reads. Retain it so callers can read its status.
 		final := change.Type == watch.Deleted && byName && isJob && trainjob.IsFinished(job)
 		if change.Type == watch.Deleted && !final {
 			delete(s.objects, object.GetUID())
 		}
+
 		s.Unlock()
 		select {
 		case changed <- struct{}{}:
 		default:
 		}
+
 		if final {
 			return
 		}
 	}
+
 	s.Lock()
 	defer s.Unlock()
+
 	s.objects = nil
 }
 
@@ -156,6 +187,7 @@ func get[T any, L runtime.Object](ctx context.Context, c *cluster, resource stri
 		}
 		return object, nil
 	}
+
 	byName := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector("metadata.name", name).String()}
 	items, err := list[T, L](ctx, c, resource, client, byName)
 	switch {
@@ -164,5 +196,6 @@ func get[T any, L runtime.Object](ctx context.Context, c *cluster, resource stri
 	case len(items) == 0:
 		return nil, apierrors.NewNotFound(schema.GroupResource{Resource: resource}, name)
 	}
+
 	return &items[0], nil
 }

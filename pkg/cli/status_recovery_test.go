@@ -1,12 +1,9 @@
 package cli
 
 import (
-	"context"
 	"io"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
@@ -135,28 +132,6 @@ func TestPodsOfEarlierAttemptsAreOmitted(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestLogStreamOfLostPodIsClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		streams := &logStreams{cancels: map[string][]context.CancelFunc{}}
-		closed := make(chan string, 2)
-		for _, pod := range []string{"lost", "current"} {
-			streams.start(t.Context(), pod, func(ctx context.Context) {
-				<-ctx.Done()
-				closed <- pod
-			})
-		}
-		start := time.Now()
-		streams.closeAllExcept([]corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "current"}}})
-		if pod := <-closed; pod != "lost" || time.Since(start) != logGracePeriod {
-			t.Errorf("closed the stream of pod %q after %s, want pod lost after %s", pod, time.Since(start), logGracePeriod)
-		}
-		time.Sleep(time.Hour)
-		if len(closed) > 0 {
-			t.Error("closed the stream of the current pod")
-		}
-	})
 }
 
 func TestRerunProgressDeadline(t *testing.T) {

@@ -61,23 +61,6 @@ func TestStatusLineInjection(t *testing.T) {
 	}
 }
 
-func TestCopyLines(t *testing.T) {
-	long := strings.Repeat("x", 64<<10)
-	for name, tc := range map[string]struct{ log, want string }{
-		"line endings":     {log: "a\r\n\nb", want: "> a\n> \n> b\n"},
-		"progress bar":     {log: "\r10%\r20%\n", want: "> 10%\n> 20%\n"},
-		"escape sequences": {log: "\x1b[31mred\x1b[0m\a\x9b\n", want: "> red\ufffd\n"},
-		"line is too long": {log: long + "y\n", want: "> " + long + "\n> y\n"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var out strings.Builder
-			if err := copyLines(&writer{out: &out}, "> ", strings.NewReader(tc.log)); err != nil || out.String() != tc.want {
-				t.Errorf("got %q and error %v, want %q", &out, err, tc.want)
-			}
-		})
-	}
-}
-
 func TestProgressBar(t *testing.T) {
 	text := formatProgress(&trainer.TrainerStatus{ProgressPercentage: new(int32(45)), EstimatedRemainingSeconds: new(int32(7200)),
 		Metrics: []trainer.Metric{{Name: "loss", Value: "0.3"}}})

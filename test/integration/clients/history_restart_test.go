@@ -124,7 +124,7 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 	expectContains(t, startPlugin(namespace, "rerun", "a", "--dry-run", "-o", "yaml").wait(t), "backoffLimit: 2")
 
 	env.ReleasePods(t, namespace, "a", "node")
-	expectContains(t, logs.wait(t), "restarted: attempt 2\n", "restarted: attempt 3\n")
+	expectContains(t, logs.wait(t), "Restarting", "Running (attempt 2)\n", "Running (attempt 3)\n", "Complete\n")
 
 	record := server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
 		hasLog := slices.ContainsFunc(r.Logs, func(log history.Log) bool { return log.Attempt == 2 })

@@ -23,7 +23,15 @@ func (e *Env) ServeLogs(ctx context.Context, getLog func(pod, container string) 
 			http.NotFound(w, r)
 			return
 		}
-		_, _ = io.WriteString(w, getLog(parts[2], parts[3])) // the client may have disconnected
+
+		var stamp string
+		if r.URL.Query().Get("timestamps") == "true" {
+			stamp = "2026-01-01T00:00:00.000000000Z "
+		}
+
+		for line := range strings.Lines(getLog(parts[2], parts[3])) {
+			_, _ = io.WriteString(w, stamp+line) // the client may have disconnected
+		}
 	}))
 	port := e.kubelet.Listener.Addr().(*net.TCPAddr).Port
 	patch := fmt.Appendf(nil,

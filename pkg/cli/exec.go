@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/tools/remotecommand"
+	"k8s.io/streaming/pkg/httpstream"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// The limits on the output of a command, which the pod controls.
+const (
+	maxStdoutBytes = 16 << 20
+	maxStderrBytes = 1 << 10
+)
+
+// exec runs a command in the training container of a pod, and returns its standard output.
+func (c *cluster) exec(ctx context.Context, pod string, command []string) ([]byte, error) {
+	options := &corev1.PodExecOptions{Container: trainer.ContainerNode, Command: command, Stdout: true, Stderr: true}
+	url := c.core.CoreV1().RESTClient().Post().
+		Namespace(c.namespace).Resource("pods").Name(pod).SubResource("exec").
+		VersionedParams(options, scheme.ParameterCodec).URL()
+
+	// Like kubectl, prefer WebSockets and fall back to SPDY.
+	webSocket, err := remotecommand.NewWebSocketExecutor(c.config, http.MethodGet, url.String())
+	if err != nil {
+		return nil, err
+	}
+
+	spdy, err := remotecommand.NewSPDYExecutor(c.config, http.MethodPost, url)
+	if err != nil {
+		return nil, err
+	}
+
+	executor, err := remotecommand.NewFallbackExecutor(webSocket, spdy, func(err error) bool {
+		return httpstream.IsUpgradeFailure(err) || httpstream.IsHTTPSProxyError(err)
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	stdout := &truncatingBuffer{limit: maxStdoutBytes}
+	stderr := &truncatingBuffer{limit: maxStderrBytes}
+	result := make(chan error, 1)
+	go func() {
+		result <- executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdout: stdout, Stderr: stderr})
+	}()
+
+	select {
+	case err = <-result:
+	case <-ctx.Done(): // The SPDY handshake ignores the context.
+	}
+
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err != nil && stderr.data.Len() > 0:
+		return nil, fmt.Errorf("%w: %s", err, &stderr.data)
+	}
+
+	return stdout.data.Bytes(), err
+}
+
+// truncatingBuffer discards everything after the first limit bytes.
+type truncatingBuffer struct {
+	data  bytes.Buffer
+	limit int
+}
+
+func (b *truncatingBuffer) Write(p []byte) (int, error) {
+	b.data.Write(p[:min(len(p), b.limit-b.data.Len())])
+	return len(p), nil
+}

@@ -1,0 +1,246 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+const (
+	// logGracePeriod is how long a log stream can continue after its pod is gone or has outlived its attempt. The stream of a
+	// pod on a lost node never ends by itself.
+	logGracePeriod = 30 * time.Second
+	// reconnectInterval is the delay before a log is requested again.
+	reconnectInterval = time.Second
+	// maxLogFailures is the number of failed requests in a row that causes a warning.
+	maxLogFailures = 10
+)
+
+var errDeleted = errors.New("was deleted")
+
+// follower prints the logs and the state changes of a TrainJob until it finishes.
+type follower struct {
+	*logOptions
+	cluster *cluster
+	name    string
+
+	// job is the latest version of the TrainJob.
+	job     *trainer.TrainJob
+	state   string
+	streams map[string]*logStream // by pod name
+	running sync.WaitGroup
+	// abort stops following with an error that affects all streams.
+	abort context.CancelCauseFunc
+}
+
+// logStream is the log of one container, across its restarts.
+type logStream struct {
+	// ended is closed by end, once the container does not start again.
+	ended <-chan struct{}
+	end   func()
+	// abandon cancels the stream after logGracePeriod.
+	abandon func()
+	printer *logPrinter
+}
+
+func newLogStream(ctx context.Context, printer *logPrinter) (context.Context, *logStream) {
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan struct{})
+
+	return ctx, &logStream{
+		ended:   ended,
+		end:     sync.OnceFunc(func() { close(ended) }),
+		abandon: sync.OnceFunc(func() { time.AfterFunc(logGracePeriod, cancel) }),
+		printer: printer,
+	}
+}
+
+func (s *logStream) hasEnded() bool {
+	select {
+	case <-s.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+func (l *logOptions) newFollower(c *cluster, name string) *follower {
+	return &follower{logOptions: l, cluster: c, name: name, streams: map[string]*logStream{}}
+}
+
+// wait returns when the TrainJob has finished and its logs are printed.
+func (f *follower) wait(ctx context.Context) error {
+	ctx, f.abort = context.WithCancelCause(ctx)
+	defer f.abort(nil)
+
+	err := f.cluster.follow(ctx, f.ErrOut, func(readCtx context.Context) (bool, error) {
+		objects, err := f.read(readCtx)
+		if err != nil {
+			return false, err
+		}
+
+		finished := trainjob.IsFinished(f.job)
+		if state := describeState(f.job); state != f.state && !finished {
+			fmt.Fprintln(f.ErrOut, state)
+			f.state = state
+		}
+
+		err = f.startStreams(ctx, objects) // The streams outlive readCtx.
+		f.endStreams(objects.Pods)
+
+		return finished, err
+	})
+	if err != nil {
+		f.abort(err)
+	}
+
+	f.running.Wait()
+
+	return context.Cause(ctx)
+}
+
+// printResult prints the terminal state, and returns an error unless the TrainJob has completed.
+func (f *follower) printResult() error {
+	fmt.Fprintln(f.ErrOut, describeState(f.job))
+	if trainjob.TerminalState(f.job) != trainer.TrainJobComplete {
+		return errAlreadyReported
+	}
+
+	return nil
+}
+
+func (f *follower) read(ctx context.Context) (*inspect.Objects, error) {
+	objects, err := f.cluster.getJobAndPods(ctx, f.name)
+	if f.job != nil {
+		replaced := err == nil && objects.Job.UID != f.job.UID
+		if replaced || apierrors.IsNotFound(err) {
+			return nil, fmt.Errorf("TrainJob %s/%s %w", f.cluster.namespace, f.name, errDeleted)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	f.job = objects.Job
+
+	return objects, nil
+}
+
+// describeState returns the state, and its message unless the TrainJob is doing what is expected of it.
+func describeState(job *trainer.TrainJob) string {
+	s := inspect.NewStatus(&inspect.Objects{Job: job}, time.Now())
+	if job.Status.State == "" && !trainjob.IsFinished(job) {
+		return string(s.State)
+	}
+
+	state := string(s.State)
+	expected := s.Reason == trainer.ReasonWaitingForPods || s.Reason == trainer.ReasonPodsReady
+	switch {
+	case s.State == trainer.TrainJobComplete || s.Message == "":
+		return state
+	case expected && s.BlockedBy == nil:
+		return state + textIf(s.Restarts > 0, fmt.Sprintf(" (attempt %d)", s.Restarts+1))
+	}
+
+	return state + ": " + collapseWhitespace(s.Message)
+}
+
+// startStreams follows the selected containers that have started since the last call.
+func (f *follower) startStreams(ctx context.Context, objects *inspect.Objects) error {
+	indexes := inspect.GetIndexes(objects)
+	pods := f.selectPods(objects.Pods, indexes)
+	for _, pod := range pods {
+		container := f.containerOf(pod)
+		if f.streams[pod.Name] != nil || !hasStarted(pod, container) {
+			continue
+		}
+
+		ctx, stream := newLogStream(ctx, &logPrinter{out: f.stdout, prefix: textIf(!f.omitPrefix, "["+indexes.Label(pod)+"] ")})
+		f.streams[pod.Name] = stream
+		f.running.Go(func() { f.stream(ctx, stream, pod.Name, container) })
+	}
+
+	// By now, all containers exist.
+	if len(f.streams) == 0 && f.job.Status.State == trainer.TrainJobRunning {
+		return f.validateContainer(pods)
+	}
+
+	return nil
+}
+
+// endStreams ends the streams whose containers do not start again.
+func (f *follower) endStreams(pods []corev1.Pod) {
+	active := sets.New[string]()
+	exited := sets.New[string]()
+	for i := range pods {
+		pod := &pods[i]
+		if hasExited(pod, f.containerOf(pod)) {
+			exited.Insert(pod.Name)
+		} else if !trainjob.IsFinished(f.job) {
+			active.Insert(pod.Name)
+		}
+	}
+
+	for pod, stream := range f.streams {
+		if active.Has(pod) {
+			continue
+		}
+
+		stream.end()
+		if !exited.Has(pod) {
+			stream.abandon()
+		}
+	}
+}
+
+// stream prints a log. A proxy or the kubelet can end a response without an error, so the log is complete only after a
+// request that started when the container had already ended.
+func (f *follower) stream(ctx context.Context, s *logStream, pod, container string) {
+	var failures int
+	for ctx.Err() == nil {
+		isLast := s.hasEnded()
+
+		err := f.cluster.printLog(ctx, pod, f.podLogOptions(container), s.printer)
+		switch {
+		case f.stdout.hasFailed() || apierrors.IsForbidden(err):
+			f.abort(err)
+			return
+		case isLast && err == nil:
+			return
+		case isLogGone(err) && s.hasEnded():
+			if !s.printer.hasPrinted() {
+				fmt.Fprintf(f.ErrOut, "Warning: the log of pod %s is no longer available\n", pod)
+			}
+			return
+		case err == nil:
+			failures = 0
+		default:
+			failures++
+		}
+
+		if failures == maxLogFailures {
+			fmt.Fprintf(f.ErrOut, "Warning: cannot read the log of pod %s: %v\n", pod, err)
+		}
+		if failures >= maxLogFailures && isLast {
+			return
+		}
+
+		select {
+		case <-ctx.Done():
+		case <-time.After(reconnectInterval):
+		}
+	}
+}
+
+// isLogGone reports whether the pod is deleted, or the kubelet has no such container.
+func isLogGone(err error) bool { return apierrors.IsNotFound(err) || apierrors.IsBadRequest(err) }

@@ -1,0 +1,101 @@
+package cli
+
+import (
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+func TestLogPrinter(t *testing.T) {
+	long := strings.Repeat("x", maxLineBytes)
+	for name, tc := range map[string]struct{ log, want string }{
+		"line endings":     {log: "a\r\n\nb", want: "> a\n> \n> b\n"},
+		"progress bar":     {log: "\r10%\r20%\n", want: "> 10%\n> 20%\n"},
+		"escape sequences": {log: "\x1b[31mred\x1b[0m\a\x9b\n", want: "> red\ufffd\n"},
+		"line is too long": {log: long + "y\n", want: "> " + long + "\n> y\n"},
+		"own timestamp":    {log: "2026-01-01T00:00:00Z 2025-01-01T00:00:00Z a\n", want: "> 2025-01-01T00:00:00Z a\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var out strings.Builder
+			printer := &logPrinter{out: &writer{out: &out}, prefix: "> "}
+			if err := printer.print(strings.NewReader(tc.log)); err != nil || out.String() != tc.want {
+				t.Errorf("got %q and error %v, want %q", &out, err, tc.want)
+			}
+		})
+	}
+}
+
+func TestLogPrinterResumes(t *testing.T) {
+	const log = "2026-01-01T00:00:00.1Z same\n2026-01-01T00:00:00.1Z same\n2026-01-01T00:00:00.3Z \r1%\r2%\r3%\n" +
+		"2026-01-01T00:00:00.2Z out of order\n2026-01-01T00:00:00.4Z last\n"
+	const want = "same\nsame\n1%\n2%\n3%\nout of order\nlast\n"
+
+	for cut := range len(log) + 1 {
+		var out strings.Builder
+		printer := &logPrinter{out: &writer{out: &out}}
+		if err := printer.print(io.MultiReader(strings.NewReader(log[:cut]), iotest.ErrReader(io.ErrUnexpectedEOF))); err == nil {
+			t.Fatal("got no error for a dropped connection")
+		}
+
+		if err := printer.print(strings.NewReader(log)); err != nil || out.String() != want {
+			t.Errorf("after a drop at byte %d: got %q and error %v, want %q", cut, &out, err, want)
+		}
+	}
+}
+
+func TestProgressBarOnTerminal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		printer := &logPrinter{out: &writer{out: &out, showsProgress: &atomic.Bool{}}}
+		response, container := io.Pipe()
+		defer container.Close()
+		go printer.print(response)
+
+		for _, step := range []struct{ log, want string }{
+			{log: "1%\r", want: clearLine + disableWrap + "1%" + enableWrap + "\r"},
+			{log: "\r2%" + cursorUp + "\n", want: clearLine + disableWrap + "2%" + enableWrap + "\r"},
+			{log: "done\n", want: clearLine + "done\n"},
+			{log: "next\n", want: "next\n"},
+		} {
+			out.Reset()
+			io.WriteString(container, step.log)
+			synctest.Wait()
+			if out.String() != step.want {
+				t.Errorf("after %q: got %q, want %q", step.log, &out, step.want)
+			}
+		}
+	})
+}
+
+func TestLogStreamOfLostPodIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lostCtx, lost := newLogStream(t.Context(), nil)
+		currentCtx, current := newLogStream(t.Context(), nil)
+		f := &follower{
+			logOptions: &logOptions{container: "node"},
+			job:        builders.TrainJob("a"),
+			streams:    map[string]*logStream{"lost": lost, "current": current},
+		}
+
+		start := time.Now()
+		f.endStreams([]corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "current"}}})
+		<-lostCtx.Done()
+		if time.Since(start) != logGracePeriod {
+			t.Errorf("closed the stream of the lost pod after %s, want %s", time.Since(start), logGracePeriod)
+		}
+
+		time.Sleep(time.Hour)
+		if currentCtx.Err() != nil || current.hasEnded() {
+			t.Error("closed the stream of the current pod")
+		}
+	})
+}

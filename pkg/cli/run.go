@@ -1,0 +1,344 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/time/rate"
+	corev1 "k8s.io/api/core/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/archive"
+	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/cli/registry"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// failedLogLines is enough for a traceback and the report that torchrun prints after it.
+const failedLogLines = 80
+
+// runOptions holds the flags of the run command.
+type runOptions struct {
+	changeOptions
+	flags        jobFlags
+	dir          string
+	file         string
+	runtime      string
+	requirements string
+	registry     string
+	platform     string
+	detach       bool
+}
+
+func newRunCommand(parent *options) *cobra.Command {
+	o := &runOptions{changeOptions: changeOptions{options: parent}}
+	cmd := &cobra.Command{
+		Use:   "run [flags] -- (SCRIPT | -m MODULE | COMMAND) [ARG...]",
+		Short: "Run the code in a directory as a TrainJob",
+		Long: `Run the code in the current directory as a TrainJob, without building an image.
+
+The command uploads the files that .gitignore and .trainjobignore do not exclude. A script or a
+module is started with torchrun in a PyTorch runtime, and with python -u in other runtimes.
+Any other command runs as given.
+
+It then prints the log of pod 0 and each change of state. The exit code is 0 only if the TrainJob
+completes. Ctrl-C detaches with exit code 130, and the TrainJob continues.`,
+		Example: `  # Train on two nodes with eight GPUs each
+  kubectl trainjob run --nodes 2 --gpus 8 --volume datasets:/data -- train.py --lr 3e-4
+
+  # Install packages, run a module, and do not wait
+  kubectl trainjob run --requirements requirements.txt --detach -- -m project.train
+
+  # Print the objects without creating them
+  kubectl trainjob run --dry-run -o yaml -- train.py`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 || args[0] == "" {
+				return errors.New("a script, module or command is required: kubectl trainjob run -- train.py")
+			}
+
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), args) },
+	}
+
+	flags := cmd.Flags()
+	flags.SetInterspersed(false) // Flags after the script belong to the script.
+	flags.StringVar(&o.dir, "dir", ".", "Directory to upload. The script and --requirements are relative to it.")
+	flags.StringVarP(&o.file, "filename", "f", "", "File with a TrainJob that specifies other fields, or - for standard input.")
+	flags.StringVar(&o.runtime, "runtime", "", "TrainingRuntime or, if none has the name, ClusterTrainingRuntime. Defaults to torch-distributed.")
+	flags.StringVar(&o.requirements, "requirements", "", "Requirements file that pip installs in each pod before training starts.")
+	flags.StringVar(&o.registry, "registry", "", "Repository to push the image to, with the code as a layer. Required above 1 MiB compressed.")
+	flags.StringVar(&o.platform, "platform", "linux/amd64", "Platform of the nodes, for --registry with a multi-platform image.")
+	flags.BoolVarP(&o.detach, "detach", "d", false, "If true, exit after creating the TrainJob.")
+	o.flags.addTo(flags)
+	o.addChangeFlags(cmd)
+
+	return cmd
+}
+
+func (o *runOptions) run(ctx context.Context, args []string) error {
+	c, err := o.connect()
+	if err != nil {
+		return err
+	}
+
+	job, err := o.newJob(c)
+	if err != nil {
+		return err
+	}
+
+	program := launch.Parse(args)
+	directory, code, err := o.pack(ctx, &program)
+	if _, ok := errors.AsType[*archive.TooLargeError](err); ok {
+		return fmt.Errorf("%w\nList what training does not need in %s, and mount datasets with --volume. "+
+			"With --registry REPOSITORY, the directory can have up to %s", err, archive.IgnoreFile, archive.FormatSize(archive.MaxBytes))
+	}
+	if err != nil {
+		return err
+	}
+
+	p, err := o.newPlan(ctx, c, job, program)
+	if err != nil {
+		return err
+	}
+
+	if err := o.validate(ctx, c, p); err != nil {
+		return err
+	}
+
+	job.Spec.Trainer.Command = launch.Wrapper(o.requirements)
+	job.Spec.Trainer.Args = launch.EscapeAll(p.command)
+	if o.registry != "" {
+		if err := o.pushImage(ctx, p, code); err != nil {
+			return err
+		}
+	}
+
+	secret := newCodeSecret(job, code)
+	created, err := o.create(ctx, c, job, secret)
+	if err != nil {
+		return err
+	}
+
+	o.printSummary(p, directory.Files, len(code))
+
+	attach := !o.detach && o.dryRun == dryRunNone
+	if !attach || o.printer.format() != "" {
+		err = o.printCreated(created, secret)
+	}
+	if !attach || err != nil {
+		return err
+	}
+
+	return o.attach(ctx, c, created)
+}
+
+// pack returns the archive of the directory. It verifies that the archive has the files that the command line names, and
+// rewrites their paths for the container.
+func (o *runOptions) pack(ctx context.Context, program *launch.Program) (*archive.Directory, []byte, error) {
+	directory, err := archive.Scan(ctx, o.dir)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for _, warning := range directory.Warnings {
+		fmt.Fprintln(o.ErrOut, "Warning:", warning)
+	}
+
+	switch {
+	case program.Script != "":
+		program.Script, err = o.findFile(directory, "script", program.Script)
+	case program.Module != "": // It can be installed in the image.
+	case strings.HasPrefix(program.Args[0], "./"):
+		_, err = o.findFile(directory, "script", program.Args[0])
+	case strings.HasPrefix(program.Args[0], "-"):
+		err = fmt.Errorf("invalid command %q: must be a script, -m MODULE or a command; put the flags of run before --", program.Args[0])
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	if o.requirements != "" {
+		o.requirements, err = o.findFile(directory, "requirements file", o.requirements)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+
+	limit := corev1.MaxSecretSize
+	if o.registry != "" {
+		limit = archive.MaxBytes
+	}
+
+	code, err := directory.Pack(limit)
+
+	return directory, code, err
+}
+
+// findFile returns the relative path of a file in the archive.
+func (o *runOptions) findFile(directory *archive.Directory, noun, file string) (string, error) {
+	dir, err := filepath.Abs(o.dir)
+	if err != nil {
+		return "", err
+	}
+
+	absolute := file
+	if !filepath.IsAbs(file) {
+		absolute = filepath.Join(dir, file)
+	}
+
+	if _, err := os.Stat(absolute); err != nil {
+		return "", fmt.Errorf("%s %q not found in %s: check the path, or select another directory with --dir", noun, file, dir)
+	}
+
+	name, err := filepath.Rel(dir, absolute)
+	if err != nil || !filepath.IsLocal(name) {
+		return "", fmt.Errorf("%s %q is outside of %s: select a directory that contains it with --dir", noun, file, dir)
+	}
+
+	name = filepath.ToSlash(name)
+	if !directory.Contains(name) {
+		return "", fmt.Errorf("%s %q is not uploaded: add the line !%s to %s, or replace it with a copy if it is a link",
+			noun, file, name, archive.IgnoreFile)
+	}
+
+	return name, nil
+}
+
+// pushImage adds the code to the training image, and makes the TrainJob use the result.
+func (o *runOptions) pushImage(ctx context.Context, p *plan, code []byte) error {
+	image, err := registry.Build(ctx, registry.Options{
+		Base:       p.node().Image,
+		Platform:   o.platform,
+		Repository: o.registry,
+		Path:       launch.ArchiveDir + "/" + launch.ArchiveFile,
+		Content:    code,
+	})
+	if err != nil {
+		return fmt.Errorf("--registry: %v", err) // The hints for errors of the API server do not apply.
+	}
+
+	p.job.Spec.Trainer.Image = new(image.Reference())
+	if o.dryRun != dryRunNone {
+		return nil
+	}
+
+	throttle := rate.Sometimes{Interval: time.Second}
+	err = image.Push(ctx, func(complete, total int64) {
+		throttle.Do(func() {
+			// An output error must not stop the push.
+			_ = o.stderr.printProgress(fmt.Sprintf("Pushing to %s: %s of %s", o.registry, archive.FormatSize(complete), archive.FormatSize(total)))
+		})
+	})
+	if err != nil {
+		return fmt.Errorf("--registry: %v; check the repository, and your credentials from docker login", err)
+	}
+
+	fmt.Fprintln(o.ErrOut, "Pushed", image.Reference())
+
+	return nil
+}
+
+// printSummary prints what the command has decided for the user.
+func (o *runOptions) printSummary(p *plan, files, bytes int) {
+	verb := "Uploaded"
+	if o.dryRun != dryRunNone {
+		verb = "Would upload"
+	}
+
+	o.stderr.printf("%s %s (%s) for trainjob/%s\n", verb, pluralize(files, "file"), archive.FormatSize(int64(bytes)), p.job.Name)
+	o.stderr.printf("Command: %s\n", launch.Quote(p.command))
+
+	limits := trainjob.Limits(trainjob.WithRunPolicy(p.job, p.runtime.Spec.RunPolicy))
+	if limit := limits.BackoffLimit; limit != nil {
+		o.stderr.printf("Retries: %d (raise with --retries)\n", *limit)
+	} else {
+		o.stderr.printf("Retries: as in the runtime's Jobs and failurePolicy\n")
+	}
+
+	if ttl := limits.TTLSecondsAfterFinished; ttl != nil && o.flags.ttl != ttlNever {
+		o.stderr.printf("TTL:     %s after it finishes (change with --ttl)\n", formatSeconds(int64(*ttl)))
+	}
+
+	hasStorage := slices.ContainsFunc(slices.Concat(p.pod.Volumes, p.patch.Volumes), func(volume corev1.Volume) bool {
+		return volume.PersistentVolumeClaim != nil || volume.NFS != nil
+	})
+	if !hasStorage {
+		o.stderr.printf("Files that the program writes to its directory are lost with the pod. To keep results, write them to a --volume.\n")
+	}
+}
+
+// attach follows the TrainJob to its result.
+func (o *runOptions) attach(ctx context.Context, c *cluster, job *trainer.TrainJob) error {
+	logs := &logOptions{options: o.options, index: 0, tail: -1, follow: true, omitPrefix: true}
+	f := logs.newFollower(c, job.Name)
+	f.job = job
+
+	err := f.wait(ctx)
+	if err != nil && !errors.Is(err, errDeleted) {
+		target := launch.Quote(slices.Concat([]string{job.Name, "-n", job.Namespace}, o.clusterFlags()))
+		o.stderr.printf("\nDetached. The TrainJob continues.\n")
+		o.stderr.printf("  To reattach: kubectl trainjob logs -f %s\n", target)
+		o.stderr.printf("  To stop it:  kubectl delete trainjob %s\n", target)
+	}
+	if err != nil {
+		return err
+	}
+
+	if trainjob.TerminalState(f.job) == trainer.TrainJobFailed {
+		o.printFailedLog(ctx, f)
+	}
+
+	return f.printResult()
+}
+
+// clusterFlags returns the flags with which the user has selected the cluster.
+func (o *runOptions) clusterFlags() []string {
+	var flags []string
+	if file := *o.config.KubeConfig; file != "" {
+		flags = append(flags, "--kubeconfig="+file)
+	}
+	if name := *o.config.Context; name != "" {
+		flags = append(flags, "--context="+name)
+	}
+
+	return flags
+}
+
+// printFailedLog prints the end of the failed container's log, unless the user has just seen it.
+func (o *runOptions) printFailedLog(ctx context.Context, f *follower) {
+	failure := f.job.Status.LastFailure
+	if failure == nil || failure.Container == "" || failure.Attempt <= f.job.Status.Restarts {
+		return
+	}
+
+	if stream := f.streams[failure.Pod]; stream != nil && stream.printer.hasPrinted() && failure.Container == trainer.ContainerNode {
+		return
+	}
+
+	o.stderr.printf("\nEnd of the log of pod %s, container %s:\n", failure.Pod, failure.Container)
+
+	ctx, cancel := context.WithTimeout(ctx, logGracePeriod)
+	defer cancel()
+
+	printer := &logPrinter{out: o.stderr, prefix: "| "}
+	options := corev1.PodLogOptions{Container: failure.Container, TailLines: new(int64(failedLogLines))}
+	if err := f.cluster.printLog(ctx, failure.Pod, options, printer); err == nil && printer.hasPrinted() {
+		return
+	}
+
+	// The Job has deleted the pod.
+	log := failure.Message
+
+	lines := strings.Split(strings.TrimSpace(log), "\n")
+	for _, line := range lines[max(0, len(lines)-failedLogLines):] {
+		o.stderr.printf("| %s\n", line)
+	}
+}

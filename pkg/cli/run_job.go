@@ -1,0 +1,321 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/rand"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	"sigs.k8s.io/yaml"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/render"
+	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/validation"
+)
+
+const (
+	defaultRuntime    = "torch-distributed"
+	defaultTTLSeconds = 7 * 24 * 60 * 60
+	// maxNamePrefix leaves room in a pod's name for the random suffixes, a replicated job such as dataset-initializer, and indexes.
+	maxNamePrefix = 24
+)
+
+var errMultiKueue = errors.New("MultiKueue is not supported, because it does not copy the code to the worker cluster: " +
+	"use a queue that runs in this cluster, or select the worker cluster with --context")
+
+// plan is a TrainJob that the run command is about to create.
+type plan struct {
+	job     *trainer.TrainJob
+	runtime *runtimesnapshot.Runtime
+	// command is what the container runs once the code is unpacked.
+	command []string
+	// pod is the rendered spec of the training pods, without patch.
+	pod *corev1.PodSpec
+	// patch is the part of the TrainJob that mounts the code and the claims.
+	patch *trainer.PodSpecPatch
+}
+
+// newPlan returns a TrainJob that runs the program directly, so that validation sees the user's command.
+func (o *runOptions) newPlan(ctx context.Context, c *cluster, job *trainer.TrainJob, program launch.Program) (*plan, error) {
+	runtime, err := o.resolveRuntime(ctx, c, job)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := checkRuntimeSupported(runtime); err != nil {
+		return nil, err
+	}
+
+	p := &plan{job: job, runtime: runtime, command: program.Command(framework.Name(runtime.Spec.MLPolicy))}
+	job.Spec.Trainer.Command = launch.EscapeAll(p.command[:1])
+	job.Spec.Trainer.Args = launch.EscapeAll(p.command[1:])
+	o.applyDefaults(job, &runtime.Spec)
+
+	objects, err := render.Render(job, render.FromSnapshot(runtime))
+	if err != nil {
+		return nil, err
+	}
+
+	if framework.FindNodeContainer(&objects.JobSet.Spec, objects.TrainerJob) == nil {
+		return nil, fmt.Errorf("runtime %s has no trainer job with a container named %s: select another one with --runtime",
+			runtime.Metadata.Name, trainer.ContainerNode)
+	}
+
+	p.pod = &framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob).Template.Spec.Template.Spec
+	p.patch = addCodePatch(job, objects.TrainerJob)
+
+	mountEmptyDir(p.patch, codeVolume, launch.CodeDir)
+	if o.requirements != "" {
+		mountEmptyDir(p.patch, packagesVolume, launch.PackagesDir)
+	}
+	if o.registry == "" {
+		mountArchive(p.patch, job)
+	}
+
+	return p, o.flags.mountClaims(p.patch)
+}
+
+// newJob returns the TrainJob of --filename, or an empty one, with the flags applied.
+func (o *runOptions) newJob(c *cluster) (*trainer.TrainJob, error) {
+	job := &trainer.TrainJob{}
+	if o.file != "" {
+		if err := o.readTemplate(job); err != nil {
+			return nil, err
+		}
+	}
+
+	if namespace := *o.config.Namespace; namespace != "" && job.Namespace != "" && namespace != job.Namespace {
+		return nil, fmt.Errorf("%s has namespace %q, which differs from --namespace=%s: remove one of them", o.file, job.Namespace, namespace)
+	}
+
+	c.namespace = cmp.Or(job.Namespace, c.namespace)
+	job.Namespace = c.namespace
+	if job.Spec.Trainer == nil {
+		job.Spec.Trainer = &trainer.Trainer{}
+	}
+
+	if !trainjob.IsManaged(job) {
+		return nil, errMultiKueue
+	}
+
+	if job.Name == "" {
+		dir, err := filepath.Abs(o.dir)
+		if err != nil {
+			return nil, err
+		}
+
+		dirName := filepath.Base(dir)
+		job.Name = generateName(cmp.Or(job.GenerateName, dirName))
+	}
+
+	return job, o.flags.apply(job)
+}
+
+// readTemplate reads the TrainJob of --filename. Unlike in other commands, it needs neither a name nor a runtime.
+func (o *runOptions) readTemplate(job *trainer.TrainJob) error {
+	var count int
+	err := o.readDocuments(o.file, func(_ string, document []byte) error {
+		var typeMeta *metav1.TypeMeta
+		if err := yaml.Unmarshal(document, &typeMeta); err != nil || typeMeta == nil {
+			return err
+		}
+
+		if typeMeta.Kind != trainer.TrainJobKind {
+			return fmt.Errorf("invalid kind %q: must be TrainJob; create other objects with kubectl apply", typeMeta.Kind)
+		}
+
+		count++
+		if _, _, err := strictDecoder.Decode(document, nil, job); err != nil {
+			return withReplacementHints(err)
+		}
+
+		return nil
+	})
+	if err == nil && count != 1 {
+		return fmt.Errorf("%s has %d TrainJobs: it must have exactly one", o.file, count)
+	}
+
+	return err
+}
+
+var nonAlphanumericRegexp = regexp.MustCompile(`[^a-z0-9]+`)
+
+// generateName returns a DNS-1035 label that starts like text and has a random suffix.
+func generateName(text string) string {
+	prefix := nonAlphanumericRegexp.ReplaceAllString(strings.ToLower(text), "-")
+	prefix = strings.TrimLeft(prefix, "-0123456789")
+	prefix = strings.TrimRight(prefix[:min(len(prefix), maxNamePrefix)], "-")
+
+	return cmp.Or(prefix, "run") + "-" + rand.String(5)
+}
+
+// resolveRuntime returns the TrainJob's runtime. Unless --filename specifies it, it also sets spec.runtimeRef.
+func (o *runOptions) resolveRuntime(ctx context.Context, c *cluster, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
+	getRuntime := func(id objectID) (*runtimesnapshot.Runtime, error) { return c.getRuntime(ctx, id) }
+	if o.runtime == "" && job.Spec.RuntimeRef.Name != "" {
+		return newSnapshot(job, getRuntime)
+	}
+
+	name := cmp.Or(o.runtime, defaultRuntime)
+	for _, kind := range []string{trainer.TrainingRuntimeKind, trainer.ClusterTrainingRuntimeKind} {
+		job.Spec.RuntimeRef = trainer.RuntimeRef{APIGroup: new(trainer.GroupName), Kind: &kind, Name: name}
+		if runtime, err := newSnapshot(job, getRuntime); !apierrors.IsNotFound(err) {
+			return runtime, err
+		}
+	}
+
+	return nil, fmt.Errorf(`runtime %q not found: select one of "kubectl get trainingruntimes,clustertrainingruntimes -n %s" with --runtime`,
+		name, c.namespace)
+}
+
+// checkRuntimeSupported rejects the runtimes in which the container's command does not start every process.
+func checkRuntimeSupported(runtime *runtimesnapshot.Runtime) error {
+	spec := &runtime.Spec.Template.Spec
+	runsTorchtune := slices.ContainsFunc(spec.ReplicatedJobs, func(rjob jobset.ReplicatedJob) bool {
+		node := framework.FindNodeContainer(spec, rjob.Name)
+		return node != nil && len(node.Command) > 0 && node.Command[0] == "tune"
+	})
+
+	var reason string
+	switch name := framework.Name(runtime.Spec.MLPolicy); {
+	case name == "mpi":
+		reason = "MPI starts the workers through SSH"
+	case name == "flux":
+		reason = "Flux starts the workers through its brokers"
+	case runsTorchtune:
+		reason = "torchtune runs the recipes of its image"
+	default:
+		return nil
+	}
+
+	return fmt.Errorf("runtime %s is not supported: %s, so your code would not reach every process; "+
+		"select another runtime with --runtime, or build an image and use kubectl create", runtime.Metadata.Name, reason)
+}
+
+// applyDefaults sets the backoff limit and the TTL.
+func (o *runOptions) applyDefaults(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) {
+	policy := ptr.Deref(runtime.RunPolicy, trainer.RunPolicy{})
+
+	// A typo should fail once. Without the runtime's backoffLimit, the field would change how failures are handled.
+	if !o.detach && job.Spec.BackoffLimit == nil && policy.BackoffLimit != nil {
+		job.Spec.BackoffLimit = new(int32(0))
+	}
+
+	runtimeHasTTL := policy.TTLSecondsAfterFinished != nil
+	ownsClaims := len(runtime.Template.Spec.VolumeClaimPolicies) > 0
+	switch {
+	case o.flags.ttl == ttlNever && runtimeHasTTL:
+		job.Spec.TTLSecondsAfterFinished = new(int32(math.MaxInt32)) // A TrainJob can override the TTL, but not remove it.
+	case o.flags.ttl == ttlNever:
+		job.Spec.TTLSecondsAfterFinished = nil
+	case job.Spec.TTLSecondsAfterFinished == nil && !runtimeHasTTL && !ownsClaims:
+		job.Spec.TTLSecondsAfterFinished = new(int32(defaultTTLSeconds))
+	}
+}
+
+// validate prints the admission warnings, and rejects a TrainJob that could not be created or could not start.
+func (o *runOptions) validate(ctx context.Context, c *cluster, p *plan) error {
+	// The cluster may not have the webhook. If it does, the handler omits the duplicates.
+	review := validation.ValidateCreate(p.job, p.runtime)
+	for _, warning := range review.Warnings {
+		c.warn(warning)
+	}
+	if len(review.Errors) > 0 {
+		return review.Errors.ToAggregate()
+	}
+
+	if err := c.checkReferences(ctx, p); err != nil {
+		return err
+	}
+
+	if o.dryRun == dryRunClient {
+		return nil
+	}
+
+	admitted, err := c.trainer.TrainJobs(c.namespace).Create(ctx, p.job, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+	if err != nil {
+		return err
+	}
+
+	if !trainjob.IsManaged(admitted) { // Kueue's webhook sets spec.managedBy for a queue that uses MultiKueue.
+		return errMultiKueue
+	}
+
+	return nil
+}
+
+// checkReferences verifies that the claims and Secrets of the training pods exist. It skips those that the user cannot read.
+func (c *cluster) checkReferences(ctx context.Context, p *plan) error {
+	var errs []error
+	for _, volume := range p.patch.Volumes {
+		errs = append(errs, c.checkClaim(ctx, volume.PersistentVolumeClaim))
+	}
+
+	for _, volume := range p.pod.Volumes {
+		if len(p.runtime.Spec.Template.Spec.VolumeClaimPolicies) == 0 { // Otherwise, JobSet may create the claim.
+			errs = append(errs, c.checkClaim(ctx, volume.PersistentVolumeClaim))
+		}
+		if source := volume.Secret; source != nil && !ptr.Deref(source.Optional, false) {
+			errs = append(errs, c.checkSecret(ctx, source.SecretName, ""))
+		}
+	}
+
+	for _, env := range p.node().Env {
+		source := ptr.Deref(env.ValueFrom, corev1.EnvVarSource{}).SecretKeyRef
+		if source != nil && !ptr.Deref(source.Optional, false) {
+			errs = append(errs, c.checkSecret(ctx, source.Name, source.Key))
+		}
+	}
+
+	return errors.Join(errs...)
+}
+
+func (p *plan) node() *corev1.Container {
+	return framework.FindContainer(p.pod.Containers, trainer.ContainerNode)
+}
+
+func (c *cluster) checkClaim(ctx context.Context, source *corev1.PersistentVolumeClaimVolumeSource) error {
+	if source == nil {
+		return nil
+	}
+
+	_, err := c.core.CoreV1().PersistentVolumeClaims(c.namespace).Get(ctx, source.ClaimName, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf(`claim %q not found: create it, or select one of "kubectl get pvc -n %s"`, source.ClaimName, c.namespace)
+	}
+
+	return ignoreForbidden(err)
+}
+
+// checkSecret verifies that a Secret exists, and that it has the key unless that is "".
+func (c *cluster) checkSecret(ctx context.Context, name, key string) error {
+	secret, err := c.core.CoreV1().Secrets(c.namespace).Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf(`secret %q not found: create it, or select one of "kubectl get secrets -n %s"`, name, c.namespace)
+	}
+	if err != nil {
+		return ignoreForbidden(err)
+	}
+
+	if keys := sets.KeySet(secret.Data); key != "" && !keys.Has(key) {
+		return fmt.Errorf("secret %q has no key %q: must be one of %q", name, key, sets.List(keys))
+	}
+
+	return nil
+}
