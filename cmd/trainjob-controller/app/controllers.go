@@ -84,27 +84,7 @@ func NewControllers(
 	var monitor *progress.Monitor
 	var progressServer *jobset.ProgressServer
 	if endpoint != nil {
-		monitor = &progress.Monitor{
-			URL:       endpoint.URL,
-			CABundle:  endpoint.CA.CABundle,
-			Clock:     config.Clock,
-			Transport: endpoint.Transport,
-			OnProbe:   config.Metrics.SetProgressProbe,
-		}
-		progressServer = &jobset.ProgressServer{
-			URL:      endpoint.URL,
-			CABundle: endpoint.CA.CABundle,
-			Changed:  endpoint.CA.CABundleChanged(),
-			State: func() recovery.ProgressServerState {
-				since, outages := monitor.Outages()
-				return recovery.ProgressServerState{
-					AvailableSince: since,
-					Outages:        outages,
-					CACreationTime: endpoint.CA.CACreationTime(),
-					MaxReportDelay: o.Progress.Interval + progress.MaxWriteDelay,
-				}
-			},
-		}
+		monitor, progressServer = newProgressMonitor(config, o, endpoint)
 	}
 	jobSetController := jobset.NewController(config, snapshotErrors, progressServer)
 	lifecycleController := lifecycle.NewController(config)
@@ -118,4 +98,30 @@ func NewControllers(
 		}
 		wg.Wait()
 	}, nil
+}
+
+// newProgressMonitor returns a monitor that probes the endpoint, and the view of it that the JobSet controller needs.
+func newProgressMonitor(config controller.Config, o *Options, endpoint *ProgressEndpoint) (*progress.Monitor, *jobset.ProgressServer) {
+	monitor := &progress.Monitor{
+		URL:       endpoint.URL,
+		CABundle:  endpoint.CA.CABundle,
+		Clock:     config.Clock,
+		Transport: endpoint.Transport,
+		OnProbe:   config.Metrics.SetProgressProbe,
+	}
+
+	return monitor, &jobset.ProgressServer{
+		URL:      endpoint.URL,
+		CABundle: endpoint.CA.CABundle,
+		Changed:  endpoint.CA.CABundleChanged(),
+		State: func() recovery.ProgressServerState {
+			since, outages := monitor.Outages()
+			return recovery.ProgressServerState{
+				AvailableSince: since,
+				Outages:        outages,
+				CACreationTime: endpoint.CA.CACreationTime(),
+				MaxReportDelay: o.Progress.Interval + progress.MaxWriteDelay,
+			}
+		},
+	}
 }

@@ -7,21 +7,16 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/trainjob/controller/test/util/wiring"
 )
 
 func parseFlags(t *testing.T, args ...string) *Options {
 	t.Helper()
 	options := NewOptions()
-	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	for _, section := range options.Flags().FlagSets {
-		flags.AddFlagSet(section)
-	}
-	if err := flags.Parse(args); err != nil {
-		t.Fatal(err)
-	}
+	wiring.Parse(t, options.Flags(), args...)
 	return options
 }
 

@@ -60,6 +60,30 @@ func (s *servers) startWebhook(ctx context.Context) error {
 	if err := m.Register(legacyregistry.Register); err != nil {
 		return err
 	}
+
+	certs, err := cert.NewManager(ctx, s.certConfig(c, m))
+	if err != nil {
+		return fmt.Errorf("--webhook-cert-dir: %w", err)
+	}
+	var clientCAs *x509.CertPool
+	if s.Webhook.ClientCAFile != "" {
+		if clientCAs, err = certutil.NewPool(s.Webhook.ClientCAFile); err != nil {
+			return fmt.Errorf("--webhook-client-ca-file: %w", err)
+		}
+	}
+	s.webhook, err = webhook.Serve(ctx, s.Webhook.BindAddress, certs, clientCAs, webhook.NewHandler(s.webhookConfig(c, m)))
+	if err != nil {
+		return fmt.Errorf("--webhook-bind-address: %w", err)
+	}
+	s.certs = certs
+	s.runInBackground(certs.Run)
+	if s.Progress.Enabled {
+		return s.startProgress(ctx)
+	}
+	return nil
+}
+
+func (s *servers) certConfig(c *clients, m *metrics.Webhook) cert.Config {
 	certConfig := cert.Config{
 		Client:            c.core,
 		ConfigurationName: name,
@@ -72,17 +96,12 @@ func (s *servers) startWebhook(ctx context.Context) error {
 	if s.Progress.Enabled {
 		certConfig.ProgressHost = s.progressURL().Hostname()
 	}
-	certs, err := cert.NewManager(ctx, certConfig)
-	if err != nil {
-		return fmt.Errorf("--webhook-cert-dir: %w", err)
-	}
-	var clientCAs *x509.CertPool
-	if s.Webhook.ClientCAFile != "" {
-		if clientCAs, err = certutil.NewPool(s.Webhook.ClientCAFile); err != nil {
-			return fmt.Errorf("--webhook-client-ca-file: %w", err)
-		}
-	}
-	s.webhook, err = webhook.Serve(ctx, s.Webhook.BindAddress, certs, clientCAs, webhook.NewHandler(webhook.Config{
+
+	return certConfig
+}
+
+func (s *servers) webhookConfig(c *clients, m *metrics.Webhook) webhook.Config {
+	return webhook.Config{
 		ClusterRuntimes: s.informers.clusterRuntimes.Lister(),
 		Runtimes:        s.informers.runtimes.Lister(),
 		Snapshots:       s.informers.ConfigMaps.Lister(),
@@ -92,16 +111,7 @@ func (s *servers) startWebhook(ctx context.Context) error {
 		Progress:        s.Progress.Enabled,
 		Clock:           clock.RealClock{},
 		Metrics:         m,
-	}))
-	if err != nil {
-		return fmt.Errorf("--webhook-bind-address: %w", err)
 	}
-	s.certs = certs
-	s.runInBackground(certs.Run)
-	if s.Progress.Enabled {
-		return s.startProgress(ctx)
-	}
-	return nil
 }
 
 // NewProgressServer creates the progress server and its clients. The caller must serve it and run its workers.
@@ -112,7 +122,11 @@ func NewProgressServer(o *Options, config *rest.Config, shared *SharedInformers,
 	if err := errors.Join(authErr, err); err != nil {
 		return nil, err
 	}
-	return progress.New(progress.Config{
+	return progress.New(progressConfig(o, auth, writes, shared, m))
+}
+
+func progressConfig(o *Options, auth, writes *clients, shared *SharedInformers, m *metrics.ProgressServer) progress.Config {
+	return progress.Config{
 		TokenReviews: auth.core.AuthenticationV1().TokenReviews(),
 		Pods:         auth.metadata,
 		CachedPods:   shared.Pods.GetStore(),
@@ -122,7 +136,7 @@ func NewProgressServer(o *Options, config *rest.Config, shared *SharedInformers,
 		Clock:        clock.RealClock{},
 		Metrics:      m,
 		Interval:     o.Progress.Interval,
-	})
+	}
 }
 
 func (s *servers) startProgress(ctx context.Context) error {

@@ -81,13 +81,7 @@ func Run(ctx context.Context, o *Options) (err error) {
 	defer wg.Wait()
 
 	wg.Go(func() { factories.run(ctx) })
-	wg.Go(func() {
-		runPurgeLoop(ctx, db, store.Retention{
-			Age:            o.RetentionPeriod,
-			Bytes:          o.RetentionSize.Value(),
-			NamespaceBytes: o.NamespaceSize.Value(),
-		})
-	})
+	wg.Go(func() { runPurgeLoop(ctx, db, o.retention()) })
 
 	c.Run(ctx)
 	return nil
@@ -116,7 +110,11 @@ func newCollector(config *rest.Config, informers collector.Informers, db *store.
 		return nil, err
 	}
 
-	return collector.New(collector.Config{
+	return collector.New(collectorConfig(client, informers, db, o))
+}
+
+func collectorConfig(client kubernetes.Interface, informers collector.Informers, db *store.Store, o *Options) collector.Config {
+	return collector.Config{
 		Informers:    informers,
 		Events:       client.CoreV1().Events(metav1.NamespaceAll),
 		Store:        db,
@@ -125,7 +123,7 @@ func newCollector(config *rest.Config, informers collector.Informers, db *store.
 		Logs:         client,
 		LogLines:     o.LogLines,
 		OmitCommands: o.OmitCommands,
-	})
+	}
 }
 
 func newWebHandler(
@@ -146,6 +144,14 @@ func newWebHandler(
 	}
 
 	return server.Handler()
+}
+
+func (o *Options) retention() store.Retention {
+	return store.Retention{
+		Age:            o.RetentionPeriod,
+		Bytes:          o.RetentionSize.Value(),
+		NamespaceBytes: o.NamespaceSize.Value(),
+	}
 }
 
 // runPurgeLoop enforces the retention limits every purgeInterval until ctx is canceled.

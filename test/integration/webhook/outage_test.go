@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -154,5 +155,16 @@ func TestRevokeCA(t *testing.T) {
 	trusted, err := getCABundle(t.Context())
 	if err != nil || bytes.Count(trusted, []byte("BEGIN CERTIFICATE")) != 1 || bytes.Contains(compromised, trusted) {
 		t.Errorf("expected only a new CA in the bundle (error: %v), got:\n%s", err, trusted)
+	}
+}
+
+func TestShutdownDelay(t *testing.T) {
+	const delay = 6 * time.Second // Longer than the default.
+	restartWebhookServer(t, "--webhook-shutdown-delay="+delay.String())
+
+	start := time.Now()
+	harness.Must(t, env.StopController())
+	if took := time.Since(start); took < delay {
+		t.Errorf("the controller exited %v after SIGTERM, want at least %v", took, delay)
 	}
 }
