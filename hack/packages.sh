@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the given Debian packages if they are missing. The history server tests use postgresql and chromium.
-# Requires root and apt.
+# Installs the given Debian packages if they are missing. The history server tests use postgresql and chromium,
+# and the preflight tests use iproute2 and nftables. Requires root and apt.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive
 

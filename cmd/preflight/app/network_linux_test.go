@@ -151,13 +151,15 @@ func TestUnreachablePod(t *testing.T) {
 			}
 		}
 	}
+	// The cases only wait for timeouts, so they all run at once, which t.Parallel would not allow on a small machine.
+	var cases sync.WaitGroup
+	defer cases.Wait()
 	for name, tc := range map[string]struct {
 		fault func(*podNetwork)
 		want  []int
-		fast  bool
 	}{
 		"pod 0 is cut off":             {fault: isolate(0), want: []int{0}},
-		"pod 2 is cut off":             {fault: isolate(2), want: []int{2}, fast: true},
+		"pod 2 is cut off":             {fault: isolate(2), want: []int{2}},
 		"the network is split in half": {fault: isolate(2, 3)},
 		"one link is down":             {fault: func(n *podNetwork) { n.drop(0, "ip saddr "+podIP(3)) }},
 		"a node with three pods is cut off": {fault: func(n *podNetwork) {
@@ -172,11 +174,7 @@ func TestUnreachablePod(t *testing.T) {
 			}
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			if !tc.fast && os.Getenv("TRAINJOB_LONG") == "" {
-				t.Skip("this test is slow: run make test-long SUITE=pytorch")
-			}
-			t.Parallel()
+		test := func(t *testing.T) {
 			n := newPodNetwork(t)
 			tc.fault(n)
 			named, message := namedPods(n.run(n.dir, 16*time.Second))
@@ -184,7 +182,8 @@ func TestUnreachablePod(t *testing.T) {
 				t.Errorf("got faulty pods %v and message %q, want %v and the reason PeerUnreachable", named, message, tc.want)
 				n.printLogs()
 			}
-		})
+		}
+		cases.Go(func() { t.Run(name, test) })
 	}
 }
 
