@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -115,24 +116,26 @@ func TestTimeAfterSuspend(t *testing.T) {
 }
 
 func TestStopOnLeaderChange(t *testing.T) {
-	w := &fakeWorker{started: make(chan struct{})}
-	lock := &fakeLock{busy: w.isBusy}
-	slow := fastConfig
-	slow.LeaseDuration.Duration, slow.RenewDeadline.Duration = 2*time.Hour, time.Hour
-	result := make(chan error)
-	go func() {
-		result <- New(slow).run(t.Context(), lock, w.work)
-	}()
-	<-w.started
-	lock.simulateTakeover("another")
-	select {
-	case err := <-result:
-		if !errors.Is(err, ErrLeadershipLost) {
-			t.Errorf("got error %v, want %v", err, ErrLeadershipLost)
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeWorker{started: make(chan struct{})}
+		lock := &fakeLock{busy: w.isBusy}
+		slow := fastConfig
+		slow.LeaseDuration.Duration, slow.RenewDeadline.Duration = 2*time.Hour, time.Hour
+		result := make(chan error)
+		go func() {
+			result <- New(slow).run(t.Context(), lock, w.work)
+		}()
+		<-w.started
+		lock.simulateTakeover("another")
+		select {
+		case err := <-result:
+			if !errors.Is(err, ErrLeadershipLost) {
+				t.Errorf("got error %v, want %v", err, ErrLeadershipLost)
+			}
+		case <-time.After(30 * time.Second):
+			t.Fatal("the previous leader did not stop after losing the lease")
 		}
-	case <-time.After(30 * time.Second):
-		t.Fatal("the previous leader did not stop after losing the lease")
-	}
+	})
 }
 
 // simulateTakeover simulates another replica acquiring the Lease. Later updates fail with a conflict.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -104,95 +105,103 @@ func (w *fakeWorker) isBusy() bool {
 }
 
 func TestReleaseLeaseOnShutdown(t *testing.T) {
-	w := &fakeWorker{started: make(chan struct{})}
-	lock := &fakeLock{busy: w.isBusy}
-	ctx, stop := context.WithCancel(t.Context())
-	result := make(chan error)
-	go func() {
-		result <- New(fastConfig).run(ctx, lock, w.work)
-	}()
-	<-w.started
-	stop()
-	if err := <-result; err != nil {
-		t.Errorf("got error %v on graceful shutdown, want nil", err)
-	}
-	if len(lock.busyOnRelease) != 1 || lock.busyOnRelease[0] {
-		t.Errorf("expected the lease to be released once, after the worker stopped (worker running at each release: %v)",
-			lock.busyOnRelease)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeWorker{started: make(chan struct{})}
+		lock := &fakeLock{busy: w.isBusy}
+		ctx, stop := context.WithCancel(t.Context())
+		result := make(chan error)
+		go func() {
+			result <- New(fastConfig).run(ctx, lock, w.work)
+		}()
+		<-w.started
+		stop()
+		if err := <-result; err != nil {
+			t.Errorf("got error %v on graceful shutdown, want nil", err)
+		}
+		if len(lock.busyOnRelease) != 1 || lock.busyOnRelease[0] {
+			t.Errorf("expected the lease to be released once, after the worker stopped (worker running at each release: %v)",
+				lock.busyOnRelease)
+		}
+	})
 }
 
 func TestRenewalFailure(t *testing.T) {
-	w := &fakeWorker{started: make(chan struct{})}
-	lock := &fakeLock{busy: w.isBusy}
-	result := make(chan error)
-	go func() {
-		result <- New(fastConfig).run(t.Context(), lock, w.work)
-	}()
-	<-w.started
-	lock.injectFailure()
-	if err := <-result; !errors.Is(err, ErrLeadershipLost) {
-		t.Errorf("got error %v, want %v", err, ErrLeadershipLost)
-	}
-	if w.isBusy() {
-		t.Error("expected workers to stop before Run returns")
-	}
-	if len(lock.busyOnRelease) != 0 {
-		t.Error("expected the lease not to be released after leadership was lost")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeWorker{started: make(chan struct{})}
+		lock := &fakeLock{busy: w.isBusy}
+		result := make(chan error)
+		go func() {
+			result <- New(fastConfig).run(t.Context(), lock, w.work)
+		}()
+		<-w.started
+		lock.injectFailure()
+		if err := <-result; !errors.Is(err, ErrLeadershipLost) {
+			t.Errorf("got error %v, want %v", err, ErrLeadershipLost)
+		}
+		if w.isBusy() {
+			t.Error("expected workers to stop before Run returns")
+		}
+		if len(lock.busyOnRelease) != 0 {
+			t.Error("expected the lease not to be released after leadership was lost")
+		}
+	})
 }
 
 func TestStandbyShutdown(t *testing.T) {
-	w := &fakeWorker{started: make(chan struct{})}
-	now := metav1.Now()
-	lock := &fakeLock{busy: w.isBusy, record: &resourcelock.LeaderElectionRecord{
-		HolderIdentity: "another", LeaseDurationSeconds: 3600, AcquireTime: now, RenewTime: now,
-	}}
-	ctx, stop := context.WithCancel(t.Context())
-	result := make(chan error)
-	go func() {
-		result <- New(fastConfig).run(ctx, lock, w.work)
-	}()
-	stop()
-	if err := <-result; err != nil {
-		t.Errorf("got error %v on graceful shutdown, want nil", err)
-	}
-	if lock.record.HolderIdentity != "another" {
-		t.Errorf("got lease holder %q, want %q", lock.record.HolderIdentity, "another")
-	}
-	select {
-	case <-w.started:
-		t.Error("expected workers not to start on a standby replica")
-	default:
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeWorker{started: make(chan struct{})}
+		now := metav1.Now()
+		lock := &fakeLock{busy: w.isBusy, record: &resourcelock.LeaderElectionRecord{
+			HolderIdentity: "another", LeaseDurationSeconds: 3600, AcquireTime: now, RenewTime: now,
+		}}
+		ctx, stop := context.WithCancel(t.Context())
+		result := make(chan error)
+		go func() {
+			result <- New(fastConfig).run(ctx, lock, w.work)
+		}()
+		stop()
+		if err := <-result; err != nil {
+			t.Errorf("got error %v on graceful shutdown, want nil", err)
+		}
+		if lock.record.HolderIdentity != "another" {
+			t.Errorf("got lease holder %q, want %q", lock.record.HolderIdentity, "another")
+		}
+		select {
+		case <-w.started:
+			t.Error("expected workers not to start on a standby replica")
+		default:
+		}
+	})
 }
 
 func TestHealthCheckFailsAfterLeaseExpiry(t *testing.T) {
-	lock := &fakeLock{busy: func() bool { return true }}
-	elector := New(fastConfig)
-	elector.watchdog = leaderelection.NewLeaderHealthzAdaptor(0)
-	started, stuck := make(chan struct{}), make(chan struct{})
-	result := make(chan error)
-	go func() {
-		result <- elector.run(t.Context(), lock, func(context.Context) { close(started); <-stuck })
-	}()
-	<-started
-	if err := elector.Check(nil); err != nil {
-		t.Errorf("health check failed while holding the lease: %v", err)
-	}
-	lock.injectFailure()
-	deadline := time.After(10 * time.Second)
-	for elector.Check(nil) == nil {
-		select {
-		case <-deadline:
-			t.Fatal("timed out waiting for the health check to fail after the lease expired")
-		case <-time.After(20 * time.Millisecond):
+	synctest.Test(t, func(t *testing.T) {
+		lock := &fakeLock{busy: func() bool { return true }}
+		elector := New(fastConfig)
+		elector.watchdog = leaderelection.NewLeaderHealthzAdaptor(0)
+		started, stuck := make(chan struct{}), make(chan struct{})
+		result := make(chan error)
+		go func() {
+			result <- elector.run(t.Context(), lock, func(context.Context) { close(started); <-stuck })
+		}()
+		<-started
+		if err := elector.Check(nil); err != nil {
+			t.Errorf("health check failed while holding the lease: %v", err)
 		}
-	}
-	close(stuck)
-	if err := <-result; !errors.Is(err, ErrLeadershipLost) {
-		t.Errorf("got error %v, want %v", err, ErrLeadershipLost)
-	}
+		lock.injectFailure()
+		deadline := time.After(10 * time.Second)
+		for elector.Check(nil) == nil {
+			select {
+			case <-deadline:
+				t.Fatal("timed out waiting for the health check to fail after the lease expired")
+			case <-time.After(20 * time.Millisecond):
+			}
+		}
+		close(stuck)
+		if err := <-result; !errors.Is(err, ErrLeadershipLost) {
+			t.Errorf("got error %v, want %v", err, ErrLeadershipLost)
+		}
+	})
 }
 
 func TestDrainTimeout(t *testing.T) {
