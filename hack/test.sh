@@ -23,7 +23,7 @@ guide_tests='Guide$|^TestDocumented|^TestQuickstart$|^TestPluginDocs$'
 
 # The smoke suite runs these integration tests, which cover the main path. Keep it short, because make test includes it.
 smoke_tests=(
-  # TrainJobs and runtimes (KEP-2170).
+  # A TrainJob's lifecycle.
   stack.Test{TorchLifecycle,PodFailure,PendingAfterInitializers,KueueSuspendAndResume}
   # Runtime snapshots (KEP-2599).
   stack.TestRuntimeEditWhileSuspended
@@ -31,6 +31,8 @@ smoke_tests=(
   # Deadlines and TTLs (KEP-2899).
   stack.Test{DeadlineDeletesPods,TTLDeletesDependents}
   controller.Test{RunPolicyDefaults,DeadlineWhileSuspended,TTLAfterFailure}
+  # Environment variables for init containers (KEP-3416).
+  stack.TestEnvInjection
   # Admission.
   webhook.Test{KubectlErrors,KubectlWarnings,PatchTimeDefaulting,DryRun}
   # Restarts of the controller, and of a TrainJob.

@@ -36,7 +36,9 @@ func TestHistoryDurations(t *testing.T) {
 		t.Parallel()
 		env.NewTrainJob(t, namespace, "unscheduled", builders.TTL(0), func(job *trainer.TrainJob) {
 			job.Spec.RuntimeRef = trainer.RuntimeRef{Kind: new(trainer.TrainingRuntimeKind), Name: "unschedulable"}
-		}, builders.Deadline(3))
+		}, builders.Deadline(harness.OneDay))
+		env.WaitForState(t, namespace, "unscheduled", trainer.TrainJobPending, corev1.PodReasonUnschedulable, harness.Timeout)
+		env.SetDeadline(t, namespace, "unscheduled", 3)
 		r := server.waitForRecord(t, user, namespace, "unscheduled", func(r *history.Record) string {
 			if r.DeletionReason == history.DeletionReasonNone {
 				return "the TrainJob is not deleted"

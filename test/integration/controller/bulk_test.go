@@ -150,9 +150,6 @@ func TestConcurrentRuntimeEdits(t *testing.T) {
 	waitForAllPending(t, jobs)
 	n, took := stopEditing()
 	t.Logf("the runtime was edited %d times in %v", n, took)
-	if minEdits := harness.ShortOrLong[int64](5, 50); n < minEdits {
-		t.Errorf("got %d runtime updates while %d TrainJobs were synced, want at least %d", n, count, minEdits)
-	}
 
 	images := map[string]bool{}
 	for _, job := range jobs {

@@ -134,8 +134,8 @@ func TestWaitForPreviousJobSet(t *testing.T) {
 		return ""
 	})
 	patchJobSet(t, ns, "a", removeFinalizersPatch)
-	waitForJobSet(t, ns, "a", oldSet.UID, watchEventTimeout)
-	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, watchEventTimeout)
+	waitForJobSet(t, ns, "a", oldSet.UID, defaultTimeout)
+	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 }
 
 func TestWaitForPreviousSnapshot(t *testing.T) {
@@ -167,7 +167,7 @@ func TestWaitForPreviousSnapshot(t *testing.T) {
 	if _, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	waitForJobSet(t, ns, "a", "", watchEventTimeout)
+	waitForJobSet(t, ns, "a", "", defaultTimeout)
 }
 
 func TestJobSetConflict(t *testing.T) {

@@ -13,30 +13,27 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// expectFailedAt checks that a TrainJob failed the given number of seconds after its creation. API timestamps
-// have a resolution of one second.
-func expectFailedAt(t *testing.T, job *trainer.TrainJob, seconds int) {
-	t.Helper()
-	elapsed := getCondition(t, job, trainer.TrainJobFailed).LastTransitionTime.Sub(job.CreationTimestamp.Time)
-	want := time.Duration(seconds) * time.Second
-	if elapsed < want || elapsed > want+timerTolerance {
-		t.Errorf("the TrainJob failed %v after its creation, want %v", elapsed, want)
-	}
-}
-
 func TestDeadlineWithFrequentUpdates(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunningTrainJob(t, ns, "a", builders.Deadline(30))
-	runPeriodically(t, 200*time.Millisecond, 8*time.Second, func(i int) {
-		if i%2 == 0 {
+	createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay))
+	patchJobSet(t, ns, "a", addFinalizerPatch) // The updates can then continue after the deadline.
+	expiry := env.ExpireDeadline(t, ns, "a")
+
+	// If an update postponed the deadline, it would never expire.
+	harness.Eventually(t, defaultTimeout, func() string {
+		switch env.TrainJob(t, ns, "a").Status.State {
+		case trainer.TrainJobFailed:
+			return ""
+		case trainer.TrainJobRunning:
 			env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ActiveStatus("node")))
-		} else {
+		default:
 			markJobSetReady(t, ns, "a")
 		}
+		return "the TrainJob has not failed"
 	})
-	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 40*time.Second)
-	expectFailedAt(t, job, 30)
+	env.WaitForDeadlineExceeded(t, ns, "a", expiry)
+	patchJobSet(t, ns, "a", removeFinalizersPatch)
 	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 }
 
@@ -64,10 +61,8 @@ func TestDeadlineWhileSuspended(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	before := env.AuditPosition(t)
-	env.Create(t, newTrainJob(ns, "a", builders.Suspend(true), builders.Deadline(10)))
-	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
-	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
-	expectFailedAt(t, job, 10)
+	job := env.Create(t, newTrainJob(ns, "a", builders.Suspend(true), builders.Deadline(3)))
+	env.WaitForDeadlineExceeded(t, ns, "a", job.CreationTimestamp.Add(3*time.Second))
 	setSuspend(t, ns, "a", false)
 	harness.Consistently(t, quietPeriod, func() string {
 		if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobFailed {
@@ -83,11 +78,9 @@ func TestDeadlineWhileSuspended(t *testing.T) {
 func TestCompletionAfterDeadline(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newTrainJob(ns, "a", builders.Deadline(10)))
-	waitForJobSet(t, ns, "a", "", defaultTimeout)
+	createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay))
 	patchJobSet(t, ns, "a", addFinalizerPatch)
-	markJobSetReady(t, ns, "a")
-	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
+	failed := env.ExceedDeadline(t, ns, "a")
 	harness.Eventually(t, defaultTimeout, func() string {
 		js, err := jobSets(ns).Get(t.Context(), "a", metav1.GetOptions{})
 		if err != nil {
@@ -128,13 +121,13 @@ func TestCompletionAfterDeadline(t *testing.T) {
 func TestDeadlineAfterNameReuse(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunningTrainJob(t, ns, "a", builders.Deadline(12))
+	createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay))
+	env.ExpireDeadline(t, ns, "a")
 	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
 	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
-	created := env.Create(t, newTrainJob(ns, "a", builders.Deadline(20)))
-	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 40*time.Second)
+	created := env.Create(t, newTrainJob(ns, "a", builders.Deadline(6)))
+	job := env.WaitForDeadlineExceeded(t, ns, "a", created.CreationTimestamp.Add(6*time.Second))
 	if job.UID != created.UID {
 		t.Fatal("expected the recreated TrainJob, got the UID of the deleted TrainJob")
 	}
-	expectFailedAt(t, job, 20)
 }

@@ -12,7 +12,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
-	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
@@ -20,7 +19,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	t.Parallel()
 	env, namespace := setUpSlurmNamespace(t)
 	start := env.AuditPosition(t)
-	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.TTL(7)))
+	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.TTL(harness.OneDay)))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
 
 	// The controller detects a runtime that is created after the TrainJob, even though it does not watch that kind.
@@ -53,7 +52,8 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 		t.Errorf("the external controller's Job has image %s, want the original image of runtime %s", image, created.GetName())
 	}
 	setPodPhase(t, namespace, "a", corev1.PodSucceeded, 2)
-	done := env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "BatchCompleted", harness.Timeout)
+	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "BatchCompleted", harness.Timeout)
+	expiry := env.ExpireTTL(t, namespace, "a")
 	waitForCleanup(t, namespace, "a")
 
 	writes := env.Writes(t, start, namespace)
@@ -61,20 +61,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	if diff := cmp.Diff(want, harness.CountRequests(writes)); diff != "" {
 		t.Errorf("unexpected controller writes (-want +got):\n%s", diff)
 	}
-	expectDeletedAfter(t, writes, done, 7*time.Second)
-}
-
-// expectDeletedAfter checks that a TrainJob was deleted once ttl had elapsed since its last state transition.
-func expectDeletedAfter(t *testing.T, writes []cluster.AuditEvent, job *trainer.TrainJob, ttl time.Duration) {
-	t.Helper()
-	finished := job.Status.LastTransitionTime.Time
-	for _, write := range writes {
-		if write.Verb == "delete" {
-			if took := write.Received.Sub(finished); took < ttl || took > ttl+20*time.Second {
-				t.Errorf("the TrainJob was deleted %v after it finished, want %v", took, ttl)
-			}
-		}
-	}
+	expectDeletedOnce(t, namespace, "a", expiry)
 }
 
 func TestExternalRuntimeDeadline(t *testing.T) {
@@ -82,21 +69,21 @@ func TestExternalRuntimeDeadline(t *testing.T) {
 	env, namespace := setUpSlurmNamespace(t)
 	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	start := env.AuditPosition(t)
-	env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Deadline(15), builders.TTL(5)))
+	env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Deadline(harness.OneDay), builders.TTL(harness.OneDay)))
 	setPodPhase(t, namespace, "a", corev1.PodRunning, 2)
 	running := env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "BatchRunning", harness.Timeout)
-	failed := env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, pollTimeout)
+	failed := env.ExceedDeadline(t, namespace, "a")
 	if diff := cmp.Diff(running.Status.JobsStatus, failed.Status.JobsStatus); diff != "" {
 		t.Errorf("the external controller's jobsStatus changed (-before +after):\n%s", diff)
 	}
-	// The external controller observes the failure and stops its Job.
+	expiry := env.ExpireTTL(t, namespace, "a")
 	waitForCleanup(t, namespace, "a")
 	writes := env.Writes(t, start, namespace)
 	want := map[string]int{"create configmaps": 1, "patch trainjobs/status": 2, "delete trainjobs": 1}
 	if diff := cmp.Diff(want, harness.CountRequests(writes)); diff != "" {
 		t.Errorf("unexpected controller writes (-want +got):\n%s", diff)
 	}
-	expectDeletedAfter(t, writes, failed, 5*time.Second)
+	expectDeletedOnce(t, namespace, "a", expiry)
 }
 
 func TestMissingExternalRuntimeDeadline(t *testing.T) {

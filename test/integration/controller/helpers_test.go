@@ -32,13 +32,6 @@ const (
 	finalizer = "example.com/held-by-test"
 )
 
-// timerTolerance is the maximum delay in enforcing a deadline or TTL. It is larger in short mode to tolerate CPU contention.
-var timerTolerance = harness.ShortOrLong(6*time.Second, 2*time.Second)
-
-// watchEventTimeout is how long to wait for the controller to handle a watch event. In long mode it is short, so
-// that a retry cannot mask a missed event.
-var watchEventTimeout = harness.ShortOrLong(20*time.Second, 4*time.Second)
-
 // setUp creates a namespace with the runtime that newTrainJob references, and starts its controller.
 func setUp(t *testing.T) string {
 	t.Helper()

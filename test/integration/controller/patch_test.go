@@ -43,11 +43,9 @@ func TestVolumePatchKeepsOmittedSettings(t *testing.T) {
 	}
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
 	// Update the whole TrainJob as a typed Go client would.
-	job := env.TrainJob(t, namespace, "a")
-	job.Annotations = map[string]string{"example.com/written": "back"}
-	if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Update(t.Context(), job, metav1.UpdateOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	env.UpdateTrainJob(t, namespace, "a", func(job *trainer.TrainJob) {
+		job.Annotations = map[string]string{"example.com/written": "back"}
+	})
 	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	built := env.WaitForJobSet(t, env.TrainJob(t, namespace, "a"), false).Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
 	claim, mount := built.Volumes[0].PersistentVolumeClaim, built.Containers[0].VolumeMounts[0]

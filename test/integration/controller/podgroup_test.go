@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -146,13 +145,9 @@ func TestNoRequestsForFinishedTrainJobs(t *testing.T) {
 		env.NewRuntime(t, namespace, spec)
 		env.WaitForJobSet(t, env.NewTrainJob(t, namespace, "complete", builders.TTL(3600)), false)
 		markJobSetCompleted(t, namespace, "complete")
-		// Start with a long deadline and shorten it later, so that it cannot expire before the JobSet is created.
-		env.NewTrainJob(t, namespace, "late", builders.Deadline(3600))
+		env.NewTrainJob(t, namespace, "late", builders.Deadline(harness.OneDay))
 		env.WaitForState(t, namespace, "late", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
-		if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), "late", types.MergePatchType,
-			[]byte(`{"status":{"lifecycle":{"activeDeadlineSeconds":3}}}`), metav1.PatchOptions{}, "status"); err != nil {
-			t.Fatal(err)
-		}
+		env.ExpireDeadline(t, namespace, "late")
 	}
 	for _, namespace := range namespaces {
 		env.WaitForState(t, namespace, "complete", trainer.TrainJobComplete, "", harness.Timeout)

@@ -47,15 +47,14 @@ func sleepUntil(t *testing.T, deadline time.Time) {
 func TestDeadlineExceededDuringControllerDowntime(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	completedJob := createRunningTrainJob(t, ns, "completed", builders.Deadline(15))
+	createRunningTrainJob(t, ns, "completed", builders.Deadline(harness.OneDay))
 	env.StopControllerForTest(t)
 	jobs := harness.ShortOrLong(8, 20)
 	for i := range jobs {
-		env.Create(t, newTrainJob(ns, fmt.Sprintf("late-%d", i), builders.Deadline(5), builders.Suspend(i%2 == 0)))
+		env.Create(t, newTrainJob(ns, fmt.Sprintf("late-%d", i), builders.Deadline(1), builders.Suspend(i%2 == 0)))
 	}
 	markJobSetCompleted(t, ns, "completed")
-	sleepUntil(t, completedJob.CreationTimestamp.Add(15*time.Second))
-	sleepUntil(t, time.Now().Add(6*time.Second))
+	sleepUntil(t, env.ExpireDeadline(t, ns, "completed")) // This deadline is the last to expire.
 
 	before := env.AuditPosition(t)
 	env.EnsureController(t)
@@ -70,24 +69,19 @@ func TestDeadlineExceededDuringControllerDowntime(t *testing.T) {
 func TestTTLAcrossRestart(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	createRunningTrainJob(t, ns, "overdue", builders.TTL(7))
-	job := createCompletedTrainJob(t, ns, "waiting", builders.TTL(20))
-	markJobSetCompleted(t, ns, "overdue")
-	env.WaitForState(t, ns, "overdue", trainer.TrainJobComplete, "", defaultTimeout)
-	env.StopControllerForTest(t)
-	finished := getCondition(t, job, trainer.TrainJobComplete).LastTransitionTime.Time
-	sleepUntil(t, time.Now().Add(timerTolerance+time.Second)) // long enough to detect whether the TTL timer was reset
-	before := env.AuditPosition(t)
-	env.EnsureController(t)
-	waitForTrainJobDeletion(t, ns, "overdue", defaultTimeout)
-	waitForTrainJobDeletion(t, ns, "waiting", defaultTimeout)
-	waitForControllerIdle(t, ns)
-	deletes := listDeleteRequests(t, before, ns, "waiting")
-	if len(deletes) != 1 {
-		t.Fatalf("expected one delete request, got:\n%s", formatRequests(deletes))
+	for _, name := range []string{"overdue", "waiting"} {
+		createCompletedTrainJob(t, ns, name, builders.TTL(harness.OneDay))
 	}
-	if elapsed := deletes[0].Received.Sub(finished); elapsed < 20*time.Second || elapsed > 20*time.Second+timerTolerance {
-		t.Errorf("the TrainJob was deleted %v after it finished, want 20s", elapsed)
+	env.StopControllerForTest(t)
+
+	overdueExpiry := env.ExpireTTL(t, ns, "overdue")
+	sleepUntil(t, overdueExpiry)
+	waitingExpiry := env.ExpireTTL(t, ns, "waiting")
+	env.EnsureController(t)
+
+	for name, expiry := range map[string]time.Time{"overdue": overdueExpiry, "waiting": waitingExpiry} {
+		waitForTrainJobDeletion(t, ns, name, defaultTimeout)
+		expectDeletedOnce(t, ns, name, expiry)
 	}
 }
 
@@ -95,9 +89,8 @@ func TestJobSetDeletionRetryAfterRestart(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
 	allow := forbidJobSets(t, ns, admission.Delete)
-	createRunningTrainJob(t, ns, "a", builders.Deadline(15))
-	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
-	expectFailedAt(t, job, 15)
+	createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay))
+	env.ExceedDeadline(t, ns, "a")
 	checkRetried := func(since cluster.AuditPosition) func() string {
 		return func() string {
 			attempts := listRequests(t, since, ns, cluster.AuditFilter{Verbs: []string{"delete"}, Resource: "jobsets", Name: "a"})

@@ -26,31 +26,22 @@ func waitForResumeTime(t *testing.T, ns, name string) time.Time {
 	return at
 }
 
-// expectFailedAfter checks that a TrainJob failed once the expected duration had elapsed since start.
-func expectFailedAfter(t *testing.T, job *trainer.TrainJob, start time.Time, want time.Duration) {
-	t.Helper()
-	elapsed := getCondition(t, job, trainer.TrainJobFailed).LastTransitionTime.Sub(start)
-	if elapsed < want || elapsed > want+3*time.Second {
-		t.Errorf("TrainJob %s failed after %v (measured from %v), want %v", job.Name, elapsed, start, want)
-	}
-}
-
 func TestDeadlineFromResume(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t, deadlineFromResumeFlag)
 	const limit = 12 * time.Second
 	unsuspendedJob := env.Create(t, newTrainJob(ns, "never-suspended", builders.Deadline(12)))
 	env.Create(t, newTrainJob(ns, "held", builders.Suspend(true), builders.Deadline(12)))
-	env.Create(t, newTrainJob(ns, "again", builders.Deadline(12)))
+	env.Create(t, newTrainJob(ns, "again", builders.Deadline(harness.OneDay)))
 	waitForJobSet(t, ns, "again", "", defaultTimeout)
 	markJobSetReady(t, ns, "again")
 	env.WaitForState(t, ns, "again", trainer.TrainJobRunning, "", defaultTimeout)
 	setSuspend(t, ns, "again", true)
 	env.WaitForState(t, ns, "again", trainer.TrainJobSuspended, "", defaultTimeout)
 	env.SetJobSetSuspendedCondition(t, ns, "again", true)
+	env.SetDeadline(t, ns, "again", 12)
 
-	job := env.WaitForState(t, ns, "never-suspended", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, time.Minute)
-	expectFailedAfter(t, job, unsuspendedJob.CreationTimestamp.Time, limit)
+	env.WaitForDeadlineExceeded(t, ns, "never-suspended", unsuspendedJob.CreationTimestamp.Add(limit))
 	waitForJobSetDeletion(t, ns, "never-suspended", defaultTimeout)
 
 	// The other two TrainJobs were created at the same time but were suspended.
@@ -59,12 +50,10 @@ func TestDeadlineFromResume(t *testing.T) {
 		setSuspend(t, ns, name, false)
 	}
 	resumeTimes := map[string]time.Time{"held": waitForResumeTime(t, ns, "held"), "again": waitForResumeTime(t, ns, "again")}
-	env.WaitForState(t, ns, "held", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	killController(t, env)
 	env.EnsureController(t) // The restarted controller must read the resume time from the status.
 	for name, resumed := range resumeTimes {
-		job := env.WaitForState(t, ns, name, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, time.Minute)
-		expectFailedAfter(t, job, resumed, limit)
+		env.WaitForDeadlineExceeded(t, ns, name, resumed.Add(limit))
 		waitForJobSetDeletion(t, ns, name, defaultTimeout)
 	}
 }
@@ -75,10 +64,11 @@ func TestResumeDuringControllerDowntime(t *testing.T) {
 	const seconds, limit = 12, 12 * time.Second
 	env.Create(t, newTrainJob(ns, "recorded", builders.Suspend(true), builders.Deadline(seconds)))
 	env.WaitForState(t, ns, "recorded", trainer.TrainJobSuspended, "", defaultTimeout)
-	env.Create(t, newTrainJob(ns, "suspended-unrecorded", builders.Deadline(seconds)))
+	env.Create(t, newTrainJob(ns, "suspended-unrecorded", builders.Deadline(harness.OneDay)))
 	waitForJobSet(t, ns, "suspended-unrecorded", "", defaultTimeout)
 	env.WaitForState(t, ns, "suspended-unrecorded", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	killController(t, env)
+	env.SetDeadline(t, ns, "suspended-unrecorded", seconds)
 
 	setSuspend(t, ns, "recorded", false)
 	setSuspend(t, ns, "suspended-unrecorded", true)
@@ -99,8 +89,7 @@ func TestResumeDuringControllerDowntime(t *testing.T) {
 		waitForSnapshotRecorded(t, ns, name, waitForSnapshot(t, ns, name, "", defaultTimeout))
 	}
 	for name, resumed := range resumeTimes {
-		job := env.WaitForState(t, ns, name, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, time.Minute)
-		expectFailedAfter(t, job, resumed, limit)
+		env.WaitForDeadlineExceeded(t, ns, name, resumed.Add(limit))
 	}
 	if state := env.TrainJob(t, ns, "suspended-unrecorded").Status.State; state != trainer.TrainJobSuspended {
 		t.Errorf("got state %s, want Suspended", state)

@@ -45,19 +45,19 @@ func waitForLimits(t *testing.T, ns, name string, deadline int64, ttl int32) {
 func TestRunPolicyDefaults(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpWithoutRuntime(t)
-	env.NewRuntime(t, ns, runtimeWithLimits(6, 7))
-	created := env.Create(t, newTrainJob(ns, "a")).CreationTimestamp.Time
-	env.Create(t, newTrainJob(ns, "own", builders.Deadline(300), builders.TTL(200)))
-	env.Create(t, newTrainJob(ns, "queued", builders.Suspend(true)))
-	waitForLimits(t, ns, "a", 6, 7)
-	waitForLimits(t, ns, "own", 300, 200)
-	waitForLimits(t, ns, "queued", 6, 7)
-	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
-	if elapsed := failed.Status.CompletionTime.Sub(created); elapsed < 6*time.Second || elapsed > 6*time.Second+timerTolerance {
-		t.Errorf("the TrainJob failed %v after its creation, want 6s", elapsed)
+	env.NewRuntime(t, ns, runtimeWithLimits(3, 2))
+	// The finalizers keep the statuses readable after the TTL.
+	created := env.Create(t, newTrainJob(ns, "a", withFinalizer)).CreationTimestamp.Time
+	env.Create(t, newTrainJob(ns, "own", builders.Deadline(3600), builders.TTL(200)))
+	env.Create(t, newTrainJob(ns, "queued", builders.Suspend(true), withFinalizer))
+	waitForLimits(t, ns, "a", 3, 2)
+	waitForLimits(t, ns, "own", 3600, 200)
+	waitForLimits(t, ns, "queued", 3, 2)
+	for _, name := range []string{"a", "queued"} {
+		env.WaitForDeadlineExceeded(t, ns, name, created.Add(3*time.Second))
+		env.PatchTrainJob(t, ns, name, removeFinalizersPatch)
+		waitForTrainJobDeletion(t, ns, name, defaultTimeout)
 	}
-	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
-	waitForTrainJobDeletion(t, ns, "queued", defaultTimeout)
 	if status := env.TrainJob(t, ns, "own").Status; status.State == trainer.TrainJobFailed {
 		t.Errorf("the TrainJob that overrides the limits failed: %s", status.Message)
 	}

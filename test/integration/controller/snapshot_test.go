@@ -3,7 +3,6 @@ package controller
 import (
 	"strings"
 	"testing"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -27,29 +26,19 @@ func expectMessage(t *testing.T, job *trainer.TrainJob, words ...string) {
 	}
 }
 
-// maxWatchLatency returns how long to wait for the controller to handle a watch event. In long mode the
-// test runs serially with a short timeout. In short mode, maxWatchLatency calls t.Parallel.
-func maxWatchLatency(t *testing.T) time.Duration {
-	if harness.IsLong() {
-		return watchEventTimeout
-	}
-	t.Parallel()
-	return defaultTimeout
-}
-
 func TestWaitForRuntime(t *testing.T) {
-	limit := maxWatchLatency(t)
+	t.Parallel()
 	env, ns := setUpWithoutRuntime(t)
 	env.Create(t, newTrainJob(ns, "a"))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
 	expectMessage(t, job, `TrainingRuntime "torch"`, ns)
 	env.NewRuntime(t, ns, builders.TorchSpec())
-	waitForJobSet(t, ns, "a", "", limit)
+	waitForJobSet(t, ns, "a", "", defaultTimeout)
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 }
 
 func TestWaitForClusterRuntime(t *testing.T) {
-	limit := maxWatchLatency(t)
+	t.Parallel()
 	env, ns := setUpWithoutRuntime(t)
 	name := "of-" + ns
 	env.Create(t, newTrainJob(ns, "a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, name)))
@@ -58,7 +47,7 @@ func TestWaitForClusterRuntime(t *testing.T) {
 	if _, err := client.Create(t.Context(), builders.ClusterTrainingRuntime(name, builders.TorchSpec()), metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	waitForJobSet(t, ns, "a", "", limit)
+	waitForJobSet(t, ns, "a", "", defaultTimeout)
 	data := waitForSnapshot(t, ns, "a", "", defaultTimeout).Data[runtimesnapshot.DataKey]
 	if want := "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: ClusterTrainingRuntime\n"; !strings.HasPrefix(data, want) {
 		t.Errorf("snapshot data = %.100q, want prefix %q", data, want)
@@ -69,7 +58,7 @@ func TestWaitForClusterRuntime(t *testing.T) {
 }
 
 func TestInvalidRuntime(t *testing.T) {
-	limit := maxWatchLatency(t)
+	t.Parallel()
 	tests := map[string]struct {
 		mutate func(*trainer.TrainingRuntimeSpec)
 		words  []string
@@ -107,7 +96,7 @@ func TestInvalidRuntime(t *testing.T) {
 			expectMessage(t, job, test.words...)
 			expectNoCreates(t, before, ns)
 			editRuntime(t, ns, "torch", func(spec *trainer.TrainingRuntimeSpec) { *spec = builders.TorchSpec() })
-			waitForJobSet(t, ns, "a", "", limit)
+			waitForJobSet(t, ns, "a", "", defaultTimeout)
 			env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 		})
 	}

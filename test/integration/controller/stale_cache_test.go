@@ -30,10 +30,10 @@ func expectCompleteAndJobSetExists(t *testing.T, ns, name string) {
 func TestCompletionBeforeDeadlineWithStaleCache(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithProxy(t)
-	job := createRunningTrainJob(t, ns, "a", builders.Deadline(18))
+	createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay))
 	proxy.Hold("jobsets")
 	markJobSetCompleted(t, ns, "a")
-	sleepUntil(t, job.CreationTimestamp.Add(22*time.Second)) // the deadline passes while the cached JobSet is still running
+	sleepUntil(t, env.ExpireDeadline(t, ns, "a")) // the deadline passes while the cached JobSet is still running
 	expectCompleteAndJobSetExists(t, ns, "a")
 	proxy.Release("jobsets")
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "AllJobsCompleted", defaultTimeout)
@@ -44,10 +44,10 @@ func TestCompletionBeforeDeadlineWithStaleCache(t *testing.T) {
 func TestDeadlineWithFinishedJobSet(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithProxy(t)
-	job := createRunningTrainJob(t, ns, "a", builders.Deadline(18))
+	job := createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay))
 	env.WaitForCaches(t)
 	proxy.Hold(http.MethodDelete)
-	env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 30*time.Second)
+	env.ExceedDeadline(t, ns, "a")
 	proxy.Hold("jobsets")
 	markJobSetCompleted(t, ns, "a")
 	since := env.AuditPosition(t)
@@ -68,30 +68,32 @@ func TestDeadlineWithFinishedJobSet(t *testing.T) {
 func TestCompletionWhileControllerPaused(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	job := createRunningTrainJob(t, ns, "a", builders.Deadline(15))
+	createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay))
 	resume := pauseController(t, env)
 	markJobSetCompleted(t, ns, "a")
-	sleepUntil(t, job.CreationTimestamp.Add(17*time.Second))
+	sleepUntil(t, env.ExpireDeadline(t, ns, "a"))
 	resume()
 	expectCompleteAndJobSetExists(t, ns, "a")
 }
 
 func TestStaleTTLDoesNotDeleteRecreatedTrainJob(t *testing.T) {
 	t.Parallel()
-	env, ns, proxy := setUpWithProxy(t)
-	createCompletedTrainJob(t, ns, "a", builders.TTL(15))
-	waitForControllerIdle(t, ns)
-	proxy.Hold("trainjobs")
+	env, ns := setUpEnv(t)
+	createCompletedTrainJob(t, ns, "a", builders.TTL(harness.OneDay))
+	env.StopControllerForTest(t)
+	env.ExpireTTL(t, ns, "a")
+
 	since := env.AuditPosition(t)
-	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
-	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
-	newer := env.Create(t, newTrainJob(ns, "a", builders.Suspend(true)))
+	var newer *trainer.TrainJob
+	env.WithStaleTrainJobs(t, func() {
+		deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
+		waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
+		newer = env.Create(t, newTrainJob(ns, "a", builders.Suspend(true)))
+	})
 	env.WaitForRequest(t, since, ns, "delete", "trainjobs", 409)
 	if now := env.TrainJob(t, ns, "a"); now.UID != newer.UID || now.DeletionTimestamp != nil {
 		t.Error("the recreated TrainJob was deleted")
 	}
-	proxy.Release("trainjobs")
-	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, defaultTimeout)
 }
 
 func TestStaleCacheSuspendedJobSet(t *testing.T) {

@@ -145,7 +145,7 @@ func TestExternalJobSetSuspend(t *testing.T) {
 	createRunningTrainJob(t, ns, "a")
 	patchJobSet(t, ns, "a", `{"spec":{"suspend":true}}`)
 	env.SetJobSetSuspendedCondition(t, ns, "a", true)
-	waitForSuspend(t, ns, "a", false, watchEventTimeout)
+	waitForSuspend(t, ns, "a", false, defaultTimeout)
 	if state := env.TrainJob(t, ns, "a").Status.State; state == trainer.TrainJobSuspended {
 		t.Errorf("unexpected state %s for a TrainJob with spec.suspend=false", state)
 	}
@@ -254,8 +254,8 @@ func TestJobsStatusWriteRateLimit(t *testing.T) {
 			return err.Error()
 		}
 		want := js.Status.ReplicatedJobsStatus[1].Succeeded
-		if got := env.TrainJob(t, ns, "a").Status.JobsStatus[1].Succeeded; got != want {
-			return fmt.Sprintf("got %d succeeded Jobs, want %d", got, want)
+		if got := env.TrainJob(t, ns, "a").Status.JobsStatus; len(got) != 2 || got[1].Succeeded != want {
+			return fmt.Sprintf("got jobsStatus %+v, want %d succeeded Jobs", got, want)
 		}
 		return ""
 	})

@@ -22,10 +22,9 @@ func TestDeadlineWithoutRuntime(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	before := env.AuditPosition(t)
-	env.Create(t, newTrainJob(ns, "a", builders.Runtime(trainer.TrainingRuntimeKind, "missing"), builders.Deadline(10)))
+	env.Create(t, newTrainJob(ns, "a", builders.Runtime(trainer.TrainingRuntimeKind, "missing"), builders.Deadline(harness.OneDay)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
-	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*defaultTimeout)
-	expectFailedAt(t, job, 10)
+	env.ExceedDeadline(t, ns, "a")
 	env.NewNamedRuntime(t, ns, "missing", builders.TorchSpec())
 	harness.Consistently(t, quietPeriod, func() string {
 		if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobFailed {
@@ -42,12 +41,11 @@ func TestDeadlineDuringDeletion(t *testing.T) {
 		t.Run(string(propagation), func(t *testing.T) {
 			t.Parallel()
 			ns := setUp(t)
-			createRunningTrainJob(t, ns, "a", builders.Deadline(12), builders.TTL(1), withFinalizer)
+			createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay), builders.TTL(1), withFinalizer)
 			patchJobSet(t, ns, "a", addFinalizerPatch)
 			deleteTrainJob(t, ns, "a", propagation)
 			before := env.AuditPosition(t)
-			job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*defaultTimeout)
-			expectFailedAt(t, job, 12)
+			env.ExceedDeadline(t, ns, "a")
 			// Either the garbage collector or the controller deletes the JobSet, and its finalizer blocks the deletion.
 			harness.Eventually(t, defaultTimeout, func() string {
 				if js := env.GetJobSet(t, ns, "a"); js == nil || js.DeletionTimestamp.IsZero() {
@@ -72,19 +70,16 @@ func TestCompletionDeadlineRace(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	jobs := harness.ShortOrLong(10, 20)
-	due := time.Now().Add(time.Duration(2*jobs) * time.Second)
 	for i := range jobs {
-		seconds := max(1, int64(time.Until(due)/time.Second))
-		env.Create(t, newTrainJob(ns, fmt.Sprintf("a%d", i), builders.Deadline(seconds)))
+		createRunningTrainJob(t, ns, fmt.Sprintf("a%d", i), builders.Deadline(harness.OneDay))
 	}
+	var due time.Time
 	for i := range jobs {
-		name := fmt.Sprintf("a%d", i)
-		waitForJobSet(t, ns, name, "", defaultTimeout)
-		markJobSetReady(t, ns, name)
+		due = env.ExpireDeadline(t, ns, fmt.Sprintf("a%d", i))
 	}
 	// The JobSets complete one by one around the deadline. The controller may win the race and delete some of
 	// them first.
-	sleepUntil(t, due.Add(-time.Second))
+	sleepUntil(t, due.Add(-50*time.Millisecond))
 	for i := range jobs {
 		name := fmt.Sprintf("a%d", i)
 		if js := env.GetJobSet(t, ns, name); js != nil {
@@ -129,11 +124,11 @@ func TestNamespaceDeletion(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	createRunningTrainJob(t, ns, "running")
-	createRunningTrainJob(t, ns, "due-soon", builders.Deadline(25), withFinalizer)
+	createRunningTrainJob(t, ns, "due-soon", builders.Deadline(harness.OneDay), withFinalizer)
 	createCompletedTrainJob(t, ns, "finished", builders.TTL(3600))
-	createCompletedTrainJob(t, ns, "expires-soon", builders.TTL(12), withFinalizer)
+	createCompletedTrainJob(t, ns, "expires-soon", builders.TTL(harness.OneDay), withFinalizer)
 	env.Create(t, newTrainJob(ns, "held", builders.Suspend(true)))
-	env.Create(t, newTrainJob(ns, "held-due-soon", builders.Suspend(true), builders.Deadline(25), withFinalizer))
+	env.Create(t, newTrainJob(ns, "held-due-soon", builders.Suspend(true), builders.Deadline(harness.OneDay), withFinalizer))
 	env.Create(t, newTrainJob(ns, "waiting", builders.Runtime(trainer.TrainingRuntimeKind, "missing"), builders.Deadline(3600)))
 	env.Create(t, newTrainJob(ns, "foreign", builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(1)))
 	for name, state := range map[string]trainer.TrainJobState{
@@ -148,8 +143,9 @@ func TestNamespaceDeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The TrainJobs with finalizers still exist after their timers expire, and block namespace deletion.
+	env.ExpireTTL(t, ns, "expires-soon")
 	for _, name := range []string{"due-soon", "held-due-soon"} {
-		env.WaitForState(t, ns, name, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, time.Minute)
+		env.ExceedDeadline(t, ns, name)
 	}
 	harness.Consistently(t, 5*time.Second, func() string {
 		if state := env.TrainJob(t, ns, "expires-soon").Status.State; state != trainer.TrainJobComplete {

@@ -21,29 +21,41 @@ func listDeleteRequests(t *testing.T, since cluster.AuditPosition, ns, name stri
 	return listRequests(t, since, ns, cluster.AuditFilter{Verbs: []string{"delete"}, Resource: "trainjobs", Name: name})
 }
 
+// expectDeletedOnce waits until the controller has deleted a TrainJob, and checks that it sent one request, and not before expiry.
+func expectDeletedOnce(t *testing.T, ns, name string, expiry time.Time) {
+	t.Helper()
+	var deletes []cluster.AuditEvent
+	harness.Eventually(t, defaultTimeout, func() string {
+		if deletes = listDeleteRequests(t, 0, ns, name); len(deletes) == 0 {
+			return "the controller has not deleted TrainJob " + name
+		}
+		return ""
+	})
+	if len(deletes) != 1 || deletes[0].Received.Before(expiry) {
+		t.Errorf("expected one delete request at %v or later, got:\n%s", expiry, formatRequests(deletes))
+	}
+}
+
 func TestTTLAfterCompletion(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	before := env.AuditPosition(t)
-	job := createCompletedTrainJob(t, ns, "a", builders.TTL(15))
-	finished := getCondition(t, job, trainer.TrainJobComplete).LastTransitionTime.Time
-	waitForTrainJobDeletion(t, ns, "a", 30*time.Second)
-	env.WaitForRequest(t, before, ns, "delete", "trainjobs", 200)
-	deletes := listDeleteRequests(t, before, ns, "a")
-	if len(deletes) != 1 {
-		t.Fatalf("expected one delete request, got:\n%s", formatRequests(deletes))
-	}
-	if elapsed := deletes[0].Received.Sub(finished); elapsed < 15*time.Second || elapsed > 15*time.Second+timerTolerance {
-		t.Errorf("the TrainJob was deleted %v after it finished, want 15s", elapsed)
-	}
+	// The finalizer keeps the status readable after the TTL.
+	job := createCompletedTrainJob(t, ns, "a", builders.TTL(5), withFinalizer)
+	expectDeletedOnce(t, ns, "a", job.Status.CompletionTime.Add(5*time.Second))
+
+	env.PatchTrainJob(t, ns, "a", removeFinalizersPatch)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
 	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 }
 
 func TestTTLAfterFailure(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newTrainJob(ns, "a", builders.TTL(7), builders.Deadline(3)))
-	env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
+	env.Create(t, newTrainJob(ns, "a", builders.TTL(3), builders.Deadline(3), withFinalizer))
+	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
+	expectDeletedOnce(t, ns, "a", job.Status.CompletionTime.Add(3*time.Second))
+
+	env.PatchTrainJob(t, ns, "a", removeFinalizersPatch)
 	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
 	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 }

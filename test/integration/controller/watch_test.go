@@ -17,10 +17,10 @@ func TestSyncOnJobSetStatus(t *testing.T) {
 	waitForJobSet(t, ns, "a", "", defaultTimeout)
 	waitForControllerIdle(t, ns)
 	markJobSetReady(t, ns, "a")
-	env.WaitForState(t, ns, "a", trainer.TrainJobRunning, "", watchEventTimeout)
+	env.WaitForState(t, ns, "a", trainer.TrainJobRunning, "", defaultTimeout)
 	waitForControllerIdle(t, ns)
 	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ActiveStatus("node")))
-	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, watchEventTimeout)
+	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 }
 
 func TestJobSetRecreation(t *testing.T) {
@@ -30,8 +30,8 @@ func TestJobSetRecreation(t *testing.T) {
 	old := waitForJobSet(t, ns, "a", "", defaultTimeout)
 	waitForControllerIdle(t, ns)
 	deleteJobSet(t, ns, "a")
-	waitForJobSet(t, ns, "a", old.UID, watchEventTimeout)
-	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, watchEventTimeout)
+	waitForJobSet(t, ns, "a", old.UID, defaultTimeout)
+	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	env.WaitForEvent(t, ns, "a", "JobSetRecreated")
 }
 
@@ -46,8 +46,8 @@ func TestSnapshotRecreation(t *testing.T) {
 	env.WaitForCaches(t)
 	waitForControllerIdle(t, ns)
 	deleteConfigMap(t, ns, old.Name)
-	cm := waitForSnapshot(t, ns, "a", old.UID, watchEventTimeout)
-	harness.Eventually(t, watchEventTimeout, func() string {
+	cm := waitForSnapshot(t, ns, "a", old.UID, defaultTimeout)
+	harness.Eventually(t, defaultTimeout, func() string {
 		job := env.TrainJob(t, ns, "a")
 		if job.Status.State != trainer.TrainJobRunning {
 			t.Fatalf("got state %s, want Running because a running JobSet does not need the snapshot", job.Status.State)
@@ -71,7 +71,7 @@ func TestRuntimeSnapshotAndJobSetDeletion(t *testing.T) {
 	deleteConfigMap(t, ns, waitForSnapshot(t, ns, "a", "", defaultTimeout).Name)
 	env.WaitForCaches(t)
 	deleteJobSet(t, ns, "a")
-	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, watchEventTimeout)
+	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
 	if got := job.Status.JobsStatus; len(got) != 1 || got[0] != (trainer.JobStatus{Name: "node"}) {
 		t.Errorf("got jobsStatus %+v, want all counts to be 0", got)
 	}

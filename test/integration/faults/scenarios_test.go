@@ -18,7 +18,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -112,9 +111,7 @@ func createGangScheduledJob(t *testing.T, namespace string) {
 // shortenDeadline patches the enforced deadline in the status. Starting with a short deadline would race
 // with the faults that delay JobSet creation.
 func shortenDeadline(t *testing.T, namespace string) {
-	patch := fmt.Appendf(nil, `{"status":{"lifecycle":{"activeDeadlineSeconds":%d}}}`, deadline)
-	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
-	harness.Must(t, err)
+	env.SetDeadline(t, namespace, name, deadline)
 }
 
 // resumePatch is a merge patch that resumes a TrainJob and sets a node selector for its pods.

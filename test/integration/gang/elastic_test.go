@@ -100,7 +100,7 @@ func TestElasticScaling(t *testing.T) {
 		t.Errorf("unexpected status.lifecycle after scaling: %v", limits)
 	}
 	env.ReleasePods(t, ns, "a", "node")
-	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", timeout)
+	env.WaitForEvent(t, ns, "a", "Normal/Completed")
 	env.WaitForDeleted(t, ns, "a") // deleted when the TTL expires
 }
 
@@ -108,15 +108,11 @@ func TestDeadlineAfterScaling(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
 	env.NewRuntime(t, ns, elasticRuntime(ns))
-	const deadline = 50 // Long enough for scaling to complete on a loaded machine.
-	job := env.NewTrainJob(t, ns, "a", withNumNodes(2), builders.Deadline(deadline))
+	env.NewTrainJob(t, ns, "a", withNumNodes(2), builders.Deadline(harness.OneDay))
 	waitForNodes(t, ns, "a", 2)
 	scaleTrainJob(t, ns, "a", 3)
 	waitForNodes(t, ns, "a", 3)
-	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, deadline*time.Second+timeout)
-	if took := failed.Status.CompletionTime.Sub(job.CreationTimestamp.Time); took < deadline*time.Second {
-		t.Errorf("the TrainJob failed after %v, want at least %ds", took, deadline)
-	}
+	env.ExceedDeadline(t, ns, "a")
 	harness.Eventually(t, timeout, func() string {
 		if pods := env.ListActivePods(t, ns, "a", "node"); len(pods) > 0 {
 			return fmt.Sprintf("%d pods still exist", len(pods))

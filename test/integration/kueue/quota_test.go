@@ -111,19 +111,26 @@ func TestDeadlineExceededReleasesQuota(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	createQueuedTrainJob(t, namespace, "running", builders.Deadline(40))
+	createQueuedTrainJob(t, namespace, "running", builders.Deadline(harness.OneDay))
 	waitForRunningInPool(t, namespace, "running", "spot", 2)
-	createQueuedTrainJob(t, namespace, "waiting", builders.Deadline(8))
+	createQueuedTrainJob(t, namespace, "waiting", builders.Deadline(harness.OneDay))
 	createQueuedTrainJob(t, namespace, "next")
 
-	env.WaitForState(t, namespace, "waiting", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Timeout)
+	waitForSuspended(t, namespace, "waiting")
+	harness.Eventually(t, harness.Timeout, func() string {
+		if getWorkload(t, namespace, "waiting") == nil {
+			return "Kueue has not created the Workload"
+		}
+		return ""
+	})
+	env.ExceedDeadline(t, namespace, "waiting")
 	if w := waitForWorkload(t, namespace, "waiting", "Finished"); w.Status.Admission != nil {
 		t.Errorf("the TrainJob failed while queued but has status.admission %+v, want nil", w.Status.Admission)
 	}
 	if env.GetJobSet(t, namespace, "waiting") != nil {
 		t.Error("unexpected JobSet for a TrainJob that failed while queued")
 	}
-	env.WaitForState(t, namespace, "running", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 3*harness.Timeout)
+	env.ExceedDeadline(t, namespace, "running")
 	waitForWorkload(t, namespace, "running", "Finished")
 	waitForRunningInPool(t, namespace, "next", "spot", 2)
 	completeTrainJob(t, namespace, "next")

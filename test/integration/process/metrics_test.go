@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -40,7 +39,7 @@ func metricValue(all testutil.Metrics, name string, labels map[string]string) fl
 // waitForMetric waits until a metric has the expected value.
 func waitForMetric(t *testing.T, want float64, name string, labels map[string]string) {
 	t.Helper()
-	harness.Eventually(t, 30*time.Second, func() string {
+	harness.Eventually(t, harness.Timeout, func() string {
 		if got := metricValue(env.Controller.Metrics(t), name, labels); got != want {
 			return fmt.Sprintf("metric %s%v = %v, want %v", name, labels, got, want)
 		}
@@ -124,7 +123,7 @@ func TestAPIWriteMetrics(t *testing.T) {
 	env.EnsureController(t) // a restart ensures that the runtime is cached before the TrainJob exists
 	before := env.Controller.Metrics(t)
 	env.Create(t, newJob(namespace, "job"))
-	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, 30*time.Second)
+	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	patched := map[string]string{"verb": "patch", "resource": "trainjobs/status", "code": "200"}
 	waitForMetric(t, metricValue(before, "trainjob_controller_api_writes_total", patched)+1, "trainjob_controller_api_writes_total", patched)
 	after := env.Controller.Metrics(t)
@@ -149,19 +148,19 @@ func TestLeaderOnlyMetrics(t *testing.T) {
 	waitForLeader(t)
 	second := startReplica(t, "second", flags...)
 	env.Create(t, newJob(namespace, "job"))
-	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, 30*time.Second)
+	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	leaderMetrics := func(c *harness.Controller) []float64 {
 		all := c.Metrics(t)
 		return []float64{metricValue(all, "trainjob_controller_leader", nil), metricValue(all, "leader_election_master_status", nil),
 			min(1, metricValue(all, "trainjob_controller_trainjobs", nil))}
 	}
-	harness.Eventually(t, 30*time.Second, func() string {
+	harness.Eventually(t, harness.Timeout, func() string {
 		return cmp.Diff([][]float64{{1, 1, 1}, {0, 0, 0}}, [][]float64{leaderMetrics(first), leaderMetrics(second)})
 	})
 	if err := first.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, 30*time.Second, func() string {
+	harness.Eventually(t, harness.Timeout, func() string {
 		return cmp.Diff([]float64{1, 1, 1}, leaderMetrics(second))
 	})
 }
@@ -234,7 +233,7 @@ func TestVModuleFlag(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log []byte
-	harness.Eventually(t, 30*time.Second, func() string {
+	harness.Eventually(t, harness.Timeout, func() string {
 		if log, err = os.ReadFile(logFile); err != nil || !strings.Contains(string(log), `"Starting workers" queue=`) {
 			return fmt.Sprintf("expected a V(2) log line from queue.go (error: %v), got:\n%s", err, log)
 		}

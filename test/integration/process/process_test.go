@@ -173,13 +173,13 @@ func TestExitOnLostLease(t *testing.T) {
 	if err := syscall.Kill(c.Pid(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, 15*time.Second, func() string { return acquireLease(t) })
+	harness.Eventually(t, harness.Timeout, func() string { return acquireLease(t) })
 	if err := syscall.Kill(c.Pid(), syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
 	select {
 	case <-c.Exited():
-	case <-time.After(15 * time.Second):
+	case <-time.After(harness.Timeout):
 		t.Fatal("the old leader did not exit")
 	}
 	if err := c.Stop(); err == nil {

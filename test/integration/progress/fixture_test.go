@@ -87,7 +87,7 @@ func (f *fixture) createTrainJob(t *testing.T, name string) (*trainer.TrainJob, 
 	env.NewTrainJob(t, f.namespace, name)
 	job := env.WaitForState(t, f.namespace, name, trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	js := env.WaitForJobSet(t, job, false)
-	harness.Eventually(t, 30*time.Second, func() string {
+	harness.Eventually(t, harness.Timeout, func() string {
 		seen, err := f.jobs.Trainer().V1alpha1().TrainJobs().Lister().TrainJobs(f.namespace).Get(name)
 		if err != nil || seen.UID != job.UID {
 			return fmt.Sprintf("TrainJob is not in the cache yet: %v", err)
@@ -150,7 +150,7 @@ func (f *fixture) post(t *testing.T, job, token, body string) (int, string) {
 func (f *fixture) waitForProgress(t *testing.T, job string, percent int32) *trainer.TrainerStatus {
 	t.Helper()
 	var status *trainer.TrainerStatus
-	harness.Eventually(t, 30*time.Second, func() string {
+	harness.Eventually(t, harness.Timeout, func() string {
 		status = env.TrainJob(t, f.namespace, job).Status.TrainerStatus
 		if status == nil || ptr.Deref(status.ProgressPercentage, -1) != percent {
 			return fmt.Sprintf("got trainerStatus %+v, want %d%%", status, percent)

@@ -80,7 +80,7 @@ func TestRecreatedTrainJobToken(t *testing.T) {
 	}
 	env.DeleteTrainJob(t, f.namespace, "a")
 	env.WaitForDeleted(t, f.namespace, "a")
-	harness.Eventually(t, 30*time.Second, func() string {
+	harness.Eventually(t, harness.Timeout, func() string {
 		if code, _ := f.post(t, "a", cached, reportAt(61, "2026-01-01T00:01:00Z")); code != http.StatusNotFound {
 			return fmt.Sprintf("got status code %d after deleting the TrainJob, want 404", code)
 		}

@@ -26,7 +26,7 @@ func TestKueueSuspendAndResume(t *testing.T) {
 	}
 	env.NewRuntime(t, namespace, spec)
 	start := env.AuditPosition(t)
-	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(7), builders.Deadline(300),
+	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(2), builders.Deadline(harness.OneDay),
 		builders.Patches(trainer.RuntimePatch{Manager: harness.KueueManager}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 	if env.GetJobSet(t, namespace, "a") != nil {
@@ -65,7 +65,7 @@ func TestKueueSuspendAndResume(t *testing.T) {
 		}
 	}
 	releasePods(t, namespace, "a")
-	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
+	env.WaitForEvent(t, namespace, "a", "Normal/Completed")
 	env.WaitForDeleted(t, namespace, "a") // The TTL is enforced even though Kueue's updates omit the field.
 	expectNoRejectedWrites(t, start, namespace)
 }

@@ -11,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -44,18 +43,19 @@ func TestTorchLifecycle(t *testing.T) {
 	if done.Status.StartTime == nil || done.Status.CompletionTime == nil || ptr.Deref(done.Status.Resources.NumNodes, 0) != 2 {
 		t.Errorf("got status %+v, want startTime, completionTime and 2 training pods", done.Status)
 	}
-	harness.Consistently(t, 2*time.Second, func() string { return "" }) // wait for the final jobsStatus update
+	harness.Eventually(t, harness.Timeout, func() string {
+		want := []trainer.JobStatus{{Name: "node", Succeeded: 1}}
+		if got := env.TrainJob(t, namespace, "a").Status.JobsStatus; !slices.Equal(got, want) {
+			return fmt.Sprintf("got final jobsStatus %+v, want %+v", got, want)
+		}
+		return ""
+	})
 
 	summary := harness.CountRequests(env.Writes(t, start, namespace))
 	t.Logf("writes: %v", summary)
 	delete(summary, "patch trainjobs/status (409)") // These requests were based on a stale cache and had no effect.
 	if summary["create configmaps"] != 1 || summary["create jobsets"] != 1 || summary["patch trainjobs/status"] > 7 || len(summary) != 3 {
 		t.Errorf("got writes %v, want 2 creates and at most 7 status patches", summary)
-	}
-	last := env.TrainJob(t, namespace, "a")
-	want := trainer.JobStatus{Name: "node", Ready: 0, Succeeded: 1}
-	if len(last.Status.JobsStatus) != 1 || last.Status.JobsStatus[0] != want {
-		t.Errorf("got final jobsStatus %+v, want %+v", last.Status.JobsStatus, want)
 	}
 }
 
@@ -211,14 +211,15 @@ func TestTTLDeletesDependents(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
-	env.NewTrainJob(t, namespace, "a", builders.TTL(8))
-	done := env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
+	env.NewTrainJob(t, namespace, "a", builders.TTL(harness.OneDay))
+	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 	if len(env.ListPods(t, namespace, "a", "")) == 0 {
 		t.Error("the pods were deleted before the TrainJob")
 	}
+	expiry := env.ExpireTTL(t, namespace, "a")
 	env.WaitForDeleted(t, namespace, "a")
-	if age := time.Since(done.Status.CompletionTime.Time); age < 8*time.Second {
-		t.Errorf("the TrainJob was deleted %v after it finished, want at least 8s", age)
+	if early := time.Until(expiry); early > 0 {
+		t.Errorf("the TrainJob was deleted %v before its TTL expired", early)
 	}
 	waitForChildrenDeleted(t, namespace, "a")
 }
@@ -239,31 +240,14 @@ func waitForChildrenDeleted(t *testing.T, namespace, job string) {
 	})
 }
 
-// shortenDeadline makes the deadline in a TrainJob's status expire within two seconds, and returns the new deadline.
-// Tests use it because a TrainJob created with a short deadline could fail before its pods start.
-func shortenDeadline(t *testing.T, job *trainer.TrainJob) time.Duration {
-	t.Helper()
-	deadline := time.Since(job.CreationTimestamp.Time).Truncate(time.Second) + 2*time.Second
-	patch := fmt.Appendf(nil, `{"status":{"lifecycle":{"activeDeadlineSeconds":%.0f}}}`, deadline.Seconds())
-	jobs := env.Trainer.TrainerV1alpha1().TrainJobs(job.Namespace)
-	if _, err := jobs.Patch(t.Context(), job.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status"); err != nil {
-		t.Fatal(err)
-	}
-	return deadline
-}
-
 func TestDeadlineDeletesPods(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
 	start := env.AuditPosition(t)
-	env.NewTrainJob(t, namespace, "a", builders.Deadline(3600))
-	job := env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
-	deadline := shortenDeadline(t, job)
-	failed := env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, harness.Timeout)
-	if after := failed.Status.CompletionTime.Sub(job.CreationTimestamp.Time); after < deadline || after > deadline+10*time.Second {
-		t.Errorf("the TrainJob failed %v after its creation, want %v", after, deadline)
-	}
+	env.NewTrainJob(t, namespace, "a", builders.Deadline(harness.OneDay))
+	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
+	env.ExceedDeadline(t, namespace, "a")
 	harness.Eventually(t, harness.Timeout, func() string {
 		if env.GetJobSet(t, namespace, "a") != nil {
 			return "the JobSet still exists"
@@ -349,9 +333,9 @@ func TestActiveJobsDuringPodDeletion(t *testing.T) {
 	namespace := env.Namespace(t)
 	spec := harness.WithPodAnnotation(builders.TorchSpec(), "node", cluster.HoldAnnotation, cluster.HoldTerminating)
 	env.NewRuntime(t, namespace, harness.WithPodAnnotation(spec, "node", cluster.RunForAnnotation, "1h"))
-	env.NewTrainJob(t, namespace, "a", builders.Deadline(3600))
-	shortenDeadline(t, env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout))
-	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, harness.Timeout)
+	env.NewTrainJob(t, namespace, "a", builders.Deadline(harness.OneDay))
+	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
+	env.ExceedDeadline(t, namespace, "a")
 	wantActive := func(want int32) func() string {
 		return func() string {
 			if env.GetJobSet(t, namespace, "a") != nil {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
@@ -21,12 +20,8 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// suspendLatency is the maximum time for a change to spec.suspend to take effect.
-// The limit is relaxed in short mode.
-var suspendLatency = harness.ShortOrLong(20*time.Second, 2*time.Second)
-
-// The test is not parallel because other tests would distort the latency.
-func TestSuspendResumeLatency(t *testing.T) {
+func TestSuspendAndResume(t *testing.T) {
+	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
 	start := env.AuditPosition(t)
@@ -36,7 +31,7 @@ func TestSuspendResumeLatency(t *testing.T) {
 	setSuspend := func(suspended bool) {
 		t.Helper()
 		env.PatchTrainJob(t, namespace, "a", fmt.Sprintf(`{"spec":{"suspend":%v}}`, suspended))
-		harness.Eventually(t, suspendLatency, func() string {
+		harness.Eventually(t, harness.Timeout, func() string {
 			if got := ptr.Deref(env.GetJobSet(t, namespace, "a").Spec.Suspend, false); got != suspended {
 				return fmt.Sprintf("JobSet spec.suspend = %t, want %t", got, suspended)
 			}

@@ -23,8 +23,8 @@ func simulateKueueUpdate(t *testing.T, namespace string, change func(spec map[st
 	t.Helper()
 	env.UpdateAsKueue(t, namespace, "a", change)
 	job := env.TrainJob(t, namespace, "a")
-	if ptr.Deref(job.Spec.TTLSecondsAfterFinished, -1) != 2 || ptr.Deref(job.Spec.ActiveDeadlineSeconds, -1) != 300 {
-		t.Errorf("got TTL %v and deadline %v after Kueue's update, want 2 and 300",
+	if ptr.Deref(job.Spec.TTLSecondsAfterFinished, -1) != 2 || ptr.Deref(job.Spec.ActiveDeadlineSeconds, -1) != 3600 {
+		t.Errorf("got TTL %v and deadline %v after Kueue's update, want 2 and 3600",
 			job.Spec.TTLSecondsAfterFinished, job.Spec.ActiveDeadlineSeconds)
 	}
 }
@@ -87,7 +87,7 @@ func TestKueueAdmissionAndEviction(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, runtimeWithHeldPods())
-	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(2), builders.Deadline(300),
+	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(2), builders.Deadline(3600),
 		builders.Patches(trainer.RuntimePatch{Manager: harness.KueueManager}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 	for range 2 {

@@ -299,13 +299,13 @@ func (s *stack) testCustomOwner(t *testing.T) {
 	if err := client.Delete(ctx, "owner", metav1.DeleteOptions{PropagationPolicy: ptr.To(metav1.DeletePropagationForeground)}); err != nil {
 		t.Fatal(err)
 	}
-	err = poll(withTimeout(t, 10*time.Second), 100*time.Millisecond, func(ctx context.Context) (bool, error) {
+	err = poll(withTimeout(t, time.Minute), 100*time.Millisecond, func(ctx context.Context) (bool, error) {
 		_, ownerErr := client.Get(ctx, "owner", metav1.GetOptions{})
 		_, ownedErr := maps.Get(ctx, "owned", metav1.GetOptions{})
 		return apierrors.IsNotFound(ownerErr) && apierrors.IsNotFound(ownedErr), nil
 	})
 	if err != nil {
-		t.Error("custom resource and its dependent were not garbage collected within 10s")
+		t.Error("custom resource and its dependent were not garbage collected")
 	}
 }
 
