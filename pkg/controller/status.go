@@ -24,6 +24,7 @@ const (
 	EventFailed                  = "Failed"
 	EventJobSetCreated           = "JobSetCreated"
 	EventJobSetRecreated         = "JobSetRecreated"
+	EventNodeAvoided             = "NodeAvoided"
 	EventNodeExcluded            = "NodeExcluded"
 	EventPatchNotApplied         = "PatchNotApplied"
 	EventPreempted               = "Preempted"
@@ -78,13 +79,7 @@ func (c *Config) recordRecovery(job *trainer.TrainJob, next *trainer.TrainJobSta
 		c.Eventf(job, corev1.EventTypeNormal, EventStallCleared, "Training is no longer stalled")
 	}
 
-	alreadyExcluded := ptr.Deref(old.Recovery, trainer.RecoveryStatus{}).ExcludedNodes
-	for _, node := range ptr.Deref(next.Recovery, trainer.RecoveryStatus{}).ExcludedNodes {
-		if !slices.Contains(alreadyExcluded, node) {
-			c.Metrics.NodeFault(node.Name)
-			c.Eventf(job, corev1.EventTypeWarning, EventNodeExcluded, "Node %q has a fault (%s), so this TrainJob avoids it", node.Name, node.Reason)
-		}
-	}
+	c.recordNodes(job, next, decision)
 
 	if next.Restarts > old.Restarts && !trainjob.HasForeignStatus(job) {
 		cause := trainer.CategoryError
@@ -93,6 +88,33 @@ func (c *Config) recordRecovery(job *trainer.TrainJob, next *trainer.TrainJobSta
 		}
 		c.Metrics.TrainJobRestarted(cause, next.Restarts-old.Restarts)
 		c.Eventf(job, corev1.EventTypeWarning, EventRestarted, "%s", cmp.Or(trainjob.RestartMessage(next, observed.JobSet), "Restarted"))
+	}
+}
+
+// recordNodes records the events and metrics for the nodes on which an attempt has failed.
+func (c *Config) recordNodes(job *trainer.TrainJob, next *trainer.TrainJobStatus, decision trainjob.Decision) {
+	before := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
+	after := ptr.Deref(next.Recovery, trainer.RecoveryStatus{})
+
+	for _, fault := range decision.NodeFaults {
+		c.Metrics.NodeFault(fault.Node)
+		if slices.Contains(after.FaultyNodes, fault.Node) {
+			c.Eventf(job, corev1.EventTypeWarning, EventNodeAvoided,
+				"Node %q has a fault (%s), so this TrainJob prefers other nodes", fault.Node, fault.Reason)
+		} else {
+			c.Eventf(job, corev1.EventTypeWarning, EventNodeExcluded,
+				"Node %q has a fault (%s), so this TrainJob no longer uses it", fault.Node, fault.Reason)
+		}
+	}
+	if len(decision.NodeFaults) > 0 || decision.Action != trainjob.ActionRestart {
+		return
+	}
+
+	for _, node := range after.AvoidedNodes {
+		if !slices.Contains(before.AvoidedNodes, node) {
+			c.Eventf(job, corev1.EventTypeNormal, EventNodeAvoided,
+				"An attempt failed on node %q (%s), so this TrainJob prefers other nodes", node.Name, node.Reason)
+		}
 	}
 }
 

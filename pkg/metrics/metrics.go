@@ -98,7 +98,7 @@ func New() *Metrics {
 			Namespace:      namespace,
 			Subsystem:      subsystem,
 			Name:           "node_faults_total",
-			Help:           "Number of times that a TrainJob excluded a Kubernetes node because of a node fault, by node.",
+			Help:           "Number of attempts that ended with a fault of a Kubernetes node, by node.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"node"}),
 		progressProbe: metrics.NewGaugeVec(&metrics.GaugeOpts{
@@ -212,7 +212,7 @@ func (m *Metrics) TrainJobRestarted(cause trainer.FailureCategory, times int32) 
 	m.restarts.WithLabelValues(boundedLabelValue(failureCategories, cause)).Add(float64(times))
 }
 
-// NodeFault records that a TrainJob has excluded a node. Only a kubelet can report a fault, so the number of label
+// NodeFault records that an attempt has ended with a fault of a node. Only a kubelet can report a fault, so the number of label
 // values is bounded by the number of nodes.
 func (m *Metrics) NodeFault(node string) { m.nodeFaults.WithLabelValues(node).Inc() }
 

@@ -40,7 +40,8 @@ var states = []trainer.TrainJobState{
 var stallReasons = []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress}
 
 var failureCategories = []trainer.FailureCategory{
-	trainer.CategoryDisruption, trainer.CategoryNodeFault, trainer.CategoryPreflight, trainer.CategoryUnschedulable,
+	trainer.CategoryDisruption, trainer.CategorySuspectedDisruption,
+	trainer.CategoryNodeFault, trainer.CategoryPreflight, trainer.CategoryUnschedulable,
 	trainer.CategoryStall, trainer.CategoryError,
 }
 

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 
@@ -34,7 +35,7 @@ func ValidateBackoffLimit(path *field.Path, limit int32, template *jobset.JobSet
 }
 
 // applyAttempt prepares the JobSet to run one attempt, if the TrainJob has a backoff limit. It reads the number of the attempt
-// and the excluded nodes from the status.
+// and the excluded and avoided nodes from the status.
 func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunPolicy) field.ErrorList {
 	limit := trainjob.Limits(trainjob.WithRunPolicy(job, policy)).BackoffLimit
 	if limit == nil {
@@ -51,7 +52,7 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 	}
 
 	attempt := strconv.Itoa(int(job.Status.Restarts) + 1)
-	excluded := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{}).ExcludedNodes
+	recovery := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
 	js.Labels[trainer.LabelAttempt] = attempt
 
 	exclusions := 0
@@ -64,20 +65,18 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 		if node := framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode); node != nil {
 			node.Env = injectEnv(node.Env, []corev1.EnvVar{{Name: trainer.EnvAttempt, Value: attempt}})
 		}
-
-		exclusions += countNodeSelectorTerms(&pod.Spec) * len(excluded)
-		if exclusions > maxExclusions {
+		if exclusions += countNodeSelectorTerms(&pod.Spec) * len(recovery.ExcludedNodes); exclusions > maxExclusions {
 			return field.ErrorList{field.Forbidden(replicatedJobsPath.Index(i),
 				"has too many nodeSelectorTerms to add the excluded nodes to each: merge the terms")}
 		}
-
-		avoidNodes(&pod.Spec, excluded)
+		excludeNodes(&pod.Spec, recovery.ExcludedNodes)
+		avoidNodes(&pod.Spec, recovery.AvoidedNodes)
 	}
 
 	return nil
 }
 
-// maxExclusions limits the requirements that avoidNodes adds to a JobSet. More would not fit in etcd.
+// maxExclusions limits the requirements that excludeNodes adds to a JobSet. More would not fit in etcd.
 const maxExclusions = 25_000
 
 func countNodeSelectorTerms(pod *corev1.PodSpec) int {
@@ -85,25 +84,14 @@ func countNodeSelectorTerms(pod *corev1.PodSpec) int {
 	return len(ptr.Deref(affinity.RequiredDuringSchedulingIgnoredDuringExecution, corev1.NodeSelector{}).NodeSelectorTerms)
 }
 
-// avoidNodes adds a required node affinity that excludes the given nodes, unless the pod is assigned to a node.
-func avoidNodes(pod *corev1.PodSpec, nodes []trainer.ExcludedNode) {
+// excludeNodes adds a required node affinity that excludes the given nodes, unless the pod is assigned to a node.
+func excludeNodes(pod *corev1.PodSpec, nodes []trainer.ExcludedNode) {
 	if len(nodes) == 0 || pod.NodeName != "" {
 		return
 	}
-
-	if pod.Affinity == nil {
-		pod.Affinity = &corev1.Affinity{}
-	}
-	if pod.Affinity.NodeAffinity == nil {
-		pod.Affinity.NodeAffinity = &corev1.NodeAffinity{}
-	}
-
-	affinity := pod.Affinity.NodeAffinity
-	if affinity.RequiredDuringSchedulingIgnoredDuringExecution == nil {
-		affinity.RequiredDuringSchedulingIgnoredDuringExecution = &corev1.NodeSelector{}
-	}
-
-	required := affinity.RequiredDuringSchedulingIgnoredDuringExecution
+	affinity := ensureNodeAffinity(pod)
+	required := cmp.Or(affinity.RequiredDuringSchedulingIgnoredDuringExecution, &corev1.NodeSelector{})
+	affinity.RequiredDuringSchedulingIgnoredDuringExecution = required
 	if len(required.NodeSelectorTerms) == 0 {
 		required.NodeSelectorTerms = []corev1.NodeSelectorTerm{{}}
 	}
@@ -112,11 +100,40 @@ func avoidNodes(pod *corev1.PodSpec, nodes []trainer.ExcludedNode) {
 	for i := range required.NodeSelectorTerms {
 		term := &required.NodeSelectorTerms[i]
 		for _, node := range nodes {
-			term.MatchFields = append(term.MatchFields, corev1.NodeSelectorRequirement{
-				Key:      metav1.ObjectNameField,
-				Operator: corev1.NodeSelectorOpNotIn,
-				Values:   []string{node.Name},
-			})
+			term.MatchFields = append(term.MatchFields, notOnNode(node.Name))
 		}
+	}
+}
+
+// avoidNodes adds a preference for nodes other than the given ones, unless the pod is assigned to a node. The scheduler would
+// otherwise favor them, because they have the image.
+func avoidNodes(pod *corev1.PodSpec, nodes []trainer.AvoidedNode) {
+	if len(nodes) == 0 || pod.NodeName != "" {
+		return
+	}
+
+	// The scheduler normalizes the scores, so one term has the full effect, whereas one term for each node would divide it.
+	// The lowest weight lets the runtime's own preferences take precedence.
+	term := corev1.PreferredSchedulingTerm{Weight: 1}
+	for _, node := range nodes {
+		term.Preference.MatchFields = append(term.Preference.MatchFields, notOnNode(node.Name))
+	}
+
+	affinity := ensureNodeAffinity(pod)
+	affinity.PreferredDuringSchedulingIgnoredDuringExecution = append(affinity.PreferredDuringSchedulingIgnoredDuringExecution, term)
+}
+
+func ensureNodeAffinity(pod *corev1.PodSpec) *corev1.NodeAffinity {
+	pod.Affinity = cmp.Or(pod.Affinity, &corev1.Affinity{})
+	pod.Affinity.NodeAffinity = cmp.Or(pod.Affinity.NodeAffinity, &corev1.NodeAffinity{})
+
+	return pod.Affinity.NodeAffinity
+}
+
+func notOnNode(name string) corev1.NodeSelectorRequirement {
+	return corev1.NodeSelectorRequirement{
+		Key:      metav1.ObjectNameField,
+		Operator: corev1.NodeSelectorOpNotIn,
+		Values:   []string{name},
 	}
 }

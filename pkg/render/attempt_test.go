@@ -36,6 +36,22 @@ func TestAttempt(t *testing.T) {
 	}
 }
 
+func TestAvoidedNodes(t *testing.T) {
+	job := trainJob(withPodSpecPatch(trainer.PodSpecPatch{Affinity: &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
+		PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{{Weight: 50}},
+	}}}))
+	job.Status.Recovery = &trainer.RecoveryStatus{AvoidedNodes: []trainer.AvoidedNode{{Name: "n1"}, {Name: "n2"}}}
+	pod := trainerPod(t, mustRender(t, job, loadRuntime(t, job, "torch-distributed")))
+
+	want := &corev1.NodeAffinity{PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{
+		{Weight: 50},
+		{Weight: 1, Preference: corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{notOnNode("n1"), notOnNode("n2")}}},
+	}}
+	if diff := cmp.Diff(want, pod.Affinity.NodeAffinity); diff != "" {
+		t.Errorf("unexpected node affinity (-want +got):\n%s", diff)
+	}
+}
+
 func TestAttemptLabelRequiresBackoffLimit(t *testing.T) {
 	runtime := loadRuntime(t, trainJob(), "torch-distributed")
 	runtime.Spec.RunPolicy = nil

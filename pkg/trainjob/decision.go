@@ -33,11 +33,19 @@ type Decision struct {
 	Action Action
 	// Deferred is true if the JobSet has failed, but the decision waits for its remaining pods. The TrainJob does not finish yet.
 	Deferred bool
+	// Succeeded is true once training has succeeded, even if other pods are still stopping. No deadline undoes that.
+	Succeeded bool
+	// Counted is true if the Action ends the attempt with a failure that counts toward backoffLimit.
+	Counted bool
 	// Reason and Message describe the terminal state for ActionFail and ActionComplete.
 	Reason  string
 	Message string
 	// LastFailure is the new status.lastFailure. If nil, the field is unchanged.
 	LastFailure *trainer.Failure
+	// ExcusedError is an error of the training code that LastFailure explains, or nil.
+	ExcusedError *trainer.Failure
+	// NodeFaults holds one fault for each faulty node, if the Action ends the attempt because of a node fault.
+	NodeFaults []*trainer.Failure
 	// Recovery is the new status.recovery. If nil, the field is unchanged.
 	Recovery *trainer.RecoveryStatus
 	// Stall is the new status.training.stall. With an Action, it is the stall that exceeded the progress deadline.
@@ -81,6 +89,10 @@ func settleRecovery(next *trainer.TrainJobStatus, js *jobset.JobSet, now metav1.
 	if next.Training != nil {
 		recovery.PreflightRescheduled = false
 	}
+	if next.CompletionTime != nil {
+		recovery.OtherFailures = nil
+	}
+
 	nextAttemptStarted := js != nil && !AttemptEnded(next, js)
 	switch {
 	case nextAttemptStarted, next.CompletionTime != nil:
@@ -115,11 +127,12 @@ func RestartMessage(status *trainer.TrainJobStatus, js *jobset.JobSet) string {
 
 // categoryNouns describes the failure categories other than an error in restart messages.
 var categoryNouns = map[trainer.FailureCategory]string{
-	trainer.CategoryDisruption:    "a disruption",
-	trainer.CategoryNodeFault:     "a node fault",
-	trainer.CategoryPreflight:     "a failed preflight check",
-	trainer.CategoryUnschedulable: "a scheduling timeout",
-	trainer.CategoryStall:         "a stall",
+	trainer.CategoryDisruption:          "a disruption",
+	trainer.CategorySuspectedDisruption: "a suspected disruption",
+	trainer.CategoryNodeFault:           "a node fault",
+	trainer.CategoryPreflight:           "a failed preflight check",
+	trainer.CategoryUnschedulable:       "a scheduling timeout",
+	trainer.CategoryStall:               "a stall",
 }
 
 func controllerRestartMessage(status *trainer.TrainJobStatus) string {

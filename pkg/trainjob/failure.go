@@ -52,7 +52,19 @@ func IsFailureOutdated(f *trainer.Failure, status *trainer.TrainJobStatus, js *j
 	if status.Recovery != nil && f.Time.Before(status.Recovery.PodReplacedTime) {
 		return true
 	}
-	return f.Time.Before(&js.CreationTimestamp) || f.Time.Before(status.ResumeTime)
+	return f.Time.Before(&js.CreationTimestamp)
+}
+
+// IsOwnError reports whether a failure originated in its own container: an OOM kill, or an error that the worker hook has
+// traced to a process and has not marked as a peer error. Any other error can be the consequence of a missing peer.
+func IsOwnError(f *trainer.Failure) bool {
+	if f.Category != trainer.CategoryError && f.Category != trainer.CategoryNodeFault {
+		return false
+	}
+
+	traced := f.Rank != nil && f.Reason != trainer.FailurePeerFailed
+
+	return traced || f.Reason == trainer.FailureOOMKilled
 }
 
 // FailureMessage returns the message of a failed TrainJob: the cause, followed by a sentence that explains why there is

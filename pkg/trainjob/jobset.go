@@ -11,6 +11,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
+// ReasonAllJobsCompleted is the reason of JobSet's Completed condition. JobSet does not export it from its API package.
+const ReasonAllJobsCompleted = "AllJobsCompleted"
+
 // JobSetSuspended reports whether the JobSet's spec.suspend is true.
 func JobSetSuspended(js *jobset.JobSet) bool {
 	return ptr.Deref(js.Spec.Suspend, false)
@@ -22,12 +25,14 @@ func JobSetFinishedCondition(js *jobset.JobSet) *metav1.Condition {
 	if js == nil {
 		return nil
 	}
+
 	for i := range js.Status.Conditions {
 		c := &js.Status.Conditions[i]
 		if c.Status == metav1.ConditionTrue && (c.Type == string(jobset.JobSetCompleted) || c.Type == string(jobset.JobSetFailed)) {
 			return c
 		}
 	}
+
 	return nil
 }
 

@@ -10,10 +10,11 @@ import (
 )
 
 // jobsStatus mirrors the JobSet's replicatedJobsStatus. After the JobSet is deleted, a replicated job is reported as active
-// until its pods have terminated, because Kueue interprets an active count of zero to mean that no pods are running.
+// until its pods have terminated or are lost, because Kueue interprets an active count of zero to mean that no pods are running.
 func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 	var next []trainer.JobStatus
-	current, js := job.Status.JobsStatus, observed.JobSet
+	current := job.Status.JobsStatus
+	js := observed.JobSet
 	if js == nil || len(js.Status.ReplicatedJobsStatus) == 0 {
 		for _, s := range current {
 			remaining := trainer.JobStatus{Name: s.Name}
@@ -27,6 +28,7 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 		}
 		return next
 	}
+
 	for _, s := range js.Status.ReplicatedJobsStatus {
 		next = append(next, trainer.JobStatus{
 			Name:      s.Name,
@@ -37,16 +39,19 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 			Suspended: s.Suspended,
 		})
 	}
+
 	// Kueue expects a status for every replicated job in the runtime. Reporting an omitted replicated job as succeeded
 	// makes Kueue consider it ready and release its quota.
 	for _, name := range omittedJobs(js) {
 		next = append(next, trainer.JobStatus{Name: name, Succeeded: 1})
 	}
+
 	// JobSet reports the statuses in random order. Keep the current order, with new entries last.
 	position := make(map[string]int, len(current))
 	for i, s := range current {
 		position[s.Name] = i - len(current)
 	}
+
 	slices.SortStableFunc(next, func(a, b trainer.JobStatus) int { return position[a.Name] - position[b.Name] })
 	return next
 }
@@ -84,6 +89,7 @@ func reportSucceededJobsAsReady(status *trainer.TrainJobStatus, js *jobset.JobSe
 	if js == nil {
 		return
 	}
+
 	omitted := omittedJobs(js)
 	for i := range status.JobsStatus {
 		if s := &status.JobsStatus[i]; !slices.Contains(omitted, s.Name) {

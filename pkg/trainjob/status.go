@@ -54,10 +54,12 @@ type PodSummary struct {
 	Ready map[string]int32
 	// Succeeded counts the current attempt's pods whose main container has succeeded, by replicated job.
 	Succeeded map[string]int32
-	// Active contains the replicated jobs that have a non-terminated pod from any attempt.
+	// Active contains the replicated jobs that have a pod from any attempt that has neither terminated nor been lost.
 	Active sets.Set[string]
 	// PartiallyExited contains the replicated jobs that have a ready pod in which a container has exited with code 0.
 	PartiallyExited sets.Set[string]
+	// Interrupted contains the replicated jobs that have a pod that exited with code 0 because the kubelet stopped it.
+	Interrupted sets.Set[string]
 	// BlockedBy describes what prevents the pods from starting, or nil.
 	BlockedBy *trainer.Blocker
 	// Preflight is the most severe result of the latest preflight run. If nil, the field is unchanged.
@@ -73,15 +75,19 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	if HasForeignStatus(job) && IsFinished(job) {
 		return next
 	}
+
 	if UsesExternalRuntime(job) {
 		observed.JobSet = nil // Any JobSet, and jobsStatus, belong to the runtime's controller.
 	} else if !isAheadOfJobSet(job, observed.JobSet) {
 		next.JobsStatus = jobsStatus(job, observed)
 	}
+
 	if terminal := terminalCondition(job); terminal != nil {
 		if next.State != trainer.TrainJobState(terminal.Type) {
 			// Another client has modified or cleared status.state.
-			next.State, next.Reason, next.Message = trainer.TrainJobState(terminal.Type), terminal.Reason, terminal.Message
+			next.State = trainer.TrainJobState(terminal.Type)
+			next.Reason = terminal.Reason
+			next.Message = terminal.Message
 		}
 		return next
 	}
@@ -91,6 +97,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	if IsDelegated(job) && observed.Failure == nil {
 		return next
 	}
+
 	applyDecision(next, observed)
 
 	state, reason, message := terminalState(observed, next)
@@ -100,26 +107,33 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	} else {
 		next.CompletionTime = &timestamp
 	}
+
 	if next.State != state || next.LastTransitionTime == nil {
 		next.LastTransitionTime = &timestamp
 	}
 	if state == trainer.TrainJobRunning && next.FirstRunningTime == nil {
 		next.FirstRunningTime = &timestamp
 	}
-	next.State, next.Reason, next.Message = state, reason, textutil.Truncate(message, maxStatusMessage)
+
+	next.State = state
+	next.Reason = reason
+	next.Message = textutil.Truncate(message, maxStatusMessage)
 	setConditions(next, timestamp)
 
 	next.BlockedBy = nextBlockedBy(job, observed, next)
 	next.Training = nextTraining(observed, next, timestamp)
 	next.Reason = specificReason(observed, next)
+
 	if stall := next.GetStall(); stall != nil && state == trainer.TrainJobRunning {
 		next.Message = textutil.JoinSentences(stall.Message, blockerMessage(next.BlockedBy))
 	}
+
 	settleRecovery(next, observed.JobSet, timestamp)
 	next.TimeSpent = NextTimeSpent(job, next, now)
 	if next.CompletionTime == nil && mustKeepQuota(job, next) {
 		reportSucceededJobsAsReady(next, observed.JobSet)
 	}
+
 	return next
 }
 
@@ -130,9 +144,11 @@ func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, obs
 	next.RuntimeSnapshot = cmp.Or(observed.Snapshot, next.RuntimeSnapshot)
 	next.Resources.NumNodes = cmp.Or(observed.Nodes, next.Resources.NumNodes)
 	next.Resources.GPUsPerNode = ptr.Deref(observed.GPUsPerNode, next.Resources.GPUsPerNode)
+
 	if observed.ClaimTemplates != nil {
 		next.Resources.ClaimTemplates = observed.ClaimTemplates
 	}
+
 	next.Elastic = cmp.Or(observed.Elastic.DeepCopy(), next.Elastic)
 	if previous := job.Status.Elastic; previous != nil {
 		next.Elastic.LastScaleDownTime = previous.LastScaleDownTime
@@ -140,6 +156,7 @@ func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, obs
 			next.Elastic.LastScaleDownTime = &now
 		}
 	}
+
 	next.Preflight = cmp.Or(observed.Pods.Preflight, next.Preflight)
 	if next.StartTime == nil && hasStarted(job, observed) {
 		next.StartTime = startTime(job, observed.JobSet, now)
@@ -159,7 +176,8 @@ func startTime(job *trainer.TrainJob, js *jobset.JobSet, now metav1.Time) *metav
 // controller may run the TrainJob.
 func hasStarted(job *trainer.TrainJob, observed Observed) bool {
 	if UsesExternalRuntime(job) {
-		return IsDelegated(job) || (observed.Failure == nil && observed.Error == nil && !IsSuspended(job))
+		mayRun := observed.Failure == nil && observed.Error == nil && !IsSuspended(job)
+		return IsDelegated(job) || mayRun
 	}
 	return observed.JobSet != nil && !JobSetSuspended(observed.JobSet)
 }
@@ -167,11 +185,13 @@ func hasStarted(job *trainer.TrainJob, observed Observed) bool {
 // terminalState returns Complete or Failed if the TrainJob finishes in this sync, and "" otherwise. The first matching
 // rule applies.
 func terminalState(observed Observed, next *trainer.TrainJobStatus) (_ trainer.TrainJobState, reason, message string) {
-	js, decision := observed.JobSet, observed.Decision
+	js := observed.JobSet
+	decision := observed.Decision
 	end := JobSetFinishedCondition(js)
 	if decision.Action == ActionRestart || decision.Deferred || AttemptEnded(next, js) {
 		end = nil // The result of this JobSet is not the result of the TrainJob.
 	}
+
 	switch {
 	case decision.Action == ActionComplete:
 		return trainer.TrainJobComplete, decision.Reason, decision.Message
@@ -185,9 +205,12 @@ func terminalState(observed Observed, next *trainer.TrainJobStatus) (_ trainer.T
 			return trainer.TrainJobFailed, cause.Reason, FailureMessage(cause, end.Message)
 		}
 		return trainer.TrainJobFailed, end.Reason, FailureMessage(cause, end.Message)
+	case observed.Failure != nil && decision.Succeeded:
+		return trainer.TrainJobComplete, ReasonAllJobsCompleted, "The required Jobs succeeded. The remaining pods are still terminating"
 	case observed.Failure != nil:
 		return trainer.TrainJobFailed, observed.Failure.Reason, observed.Failure.Message
 	}
+
 	return "", "", ""
 }
 
@@ -198,10 +221,12 @@ func unfinishedState(
 	if IsSuspended(job) {
 		return trainer.TrainJobSuspended, trainer.ReasonSuspended, suspendedMessage(job, observed)
 	}
+
 	ended := AttemptEnded(next, observed.JobSet)
 	if message, running := runningMessage(observed, next); running && !ended {
 		return trainer.TrainJobRunning, trainer.ReasonPodsReady, textutil.JoinSentences(message, blockerMessage(runningBlocker(observed, next)))
 	}
+
 	awaitingNextJobSet := observed.JobSet == nil && NextAttemptTime(next) != nil
 	switch {
 	case observed.Error != nil:
@@ -213,6 +238,7 @@ func unfinishedState(
 			fmt.Sprintf("Waiting for the external controller for %s to update the status. If this persists, check that the controller is running.",
 				RuntimeKind(job))
 	}
+
 	return trainer.TrainJobPending, trainer.ReasonWaitingForPods, waitingMessage(observed, next)
 }
 
@@ -233,6 +259,7 @@ func specificReason(observed Observed, next *trainer.TrainJobStatus) string {
 		}
 	default:
 	}
+
 	return next.Reason
 }
 
@@ -260,50 +287,80 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 	if js == nil || JobSetSuspended(js) || observed.Decision.Deferred {
 		return "", false
 	}
+
 	statuses := make(map[string]trainer.JobStatus, len(next.JobsStatus))
 	for _, s := range next.JobsStatus {
 		statuses[s.Name] = s
 	}
-	trainingStarted, allReady := false, true
+
+	trainingStarted := false
+	allReady := true
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]
 		if !IsTrainingJob(rjob) {
 			continue
 		}
 		s := statuses[rjob.Name]
-		ready, succeeded := observed.Pods.Ready[rjob.Name], observed.Pods.Succeeded[rjob.Name]
+		ready := observed.Pods.Ready[rjob.Name]
+		succeeded := observed.Pods.Succeeded[rjob.Name]
 		trainingStarted = trainingStarted || s.Active+s.Ready+s.Succeeded+s.Failed+succeeded > 0
-		wasRunning := succeeded > 0 || next.State == trainer.TrainJobRunning || next.Training != nil
-		// A Job does not count a pod as ready once one of its containers has exited.
-		partiallyExited := observed.Pods.PartiallyExited.Has(rjob.Name)
-		switch elastic := next.Elastic; {
-		case s.Ready+s.Succeeded >= max(rjob.Replicas, 1):
-		case elastic != nil && (ready >= elastic.MinNodes || succeeded > 0):
-			// Elastic training is complete once any rank succeeds, and the Job controller deletes the remaining pods.
-			message = fmt.Sprintf("At least %d training pods are ready", elastic.MinNodes)
-		case (wasRunning || partiallyExited) && ready+succeeded >= PodCount(rjob):
-			// A Job briefly counts an exiting pod as neither ready nor succeeded, so only the pod counts determine when
-			// the TrainJob leaves the Running state. They are also used to detect recovery from a stall, even if the
-			// JobSet status is stale.
+
+		// Elastic training is complete once any pod succeeds, and the Job controller deletes the remaining pods.
+		hasQuorum := succeeded > 0 || ready >= ptr.Deref(next.Elastic, trainer.ElasticStatus{}).MinNodes
+		switch {
+		case isReplicatedJobReady(observed, next, rjob, s):
+		case next.Elastic != nil && hasQuorum:
+			message = fmt.Sprintf("At least %d training pods are ready", next.Elastic.MinNodes)
 		default:
 			allReady = false
 		}
 	}
+
 	if trainingStarted {
 		return cmp.Or(message, "All training pods are ready"), allReady
 	}
+
 	for _, s := range next.JobsStatus {
 		if s.Ready > 0 {
 			return fmt.Sprintf("The pods of replicated job %q are ready", s.Name), true
 		}
 	}
+
 	return "", false
+}
+
+// isReplicatedJobReady reports whether all pods of a replicated job are ready or have succeeded. s is its status.
+func isReplicatedJobReady(observed Observed, next *trainer.TrainJobStatus, rjob *jobset.ReplicatedJob, s trainer.JobStatus) bool {
+	succeeded := observed.Pods.Succeeded[rjob.Name]
+	podsReady := observed.Pods.Ready[rjob.Name]+succeeded >= PodCount(rjob)
+	if hasInterruptedPod(observed, next, rjob.Name) && !observed.Decision.Succeeded {
+		return podsReady // JobSet counts such a pod as ready.
+	}
+	if s.Ready+s.Succeeded >= max(rjob.Replicas, 1) {
+		return true
+	}
+
+	// A Job counts a pod as neither ready nor succeeded while it exits, or once one of its containers has exited. The pods
+	// also show the recovery from a stall if the JobSet status is stale.
+	wasRunning := succeeded > 0 || next.State == trainer.TrainJobRunning || next.Training != nil
+	jobMayUndercount := wasRunning || observed.Pods.PartiallyExited.Has(rjob.Name)
+
+	return next.Elastic == nil && jobMayUndercount && podsReady
+}
+
+// hasInterruptedPod reports whether a pod of a replicated job exited with code 0 because it was stopped. The pod may be gone.
+func hasInterruptedPod(observed Observed, next *trainer.TrainJobStatus, replicatedJob string) bool {
+	f := CurrentFailure(next, observed.JobSet)
+	recorded := f != nil && f.ReplicatedJob == replicatedJob && ptr.Deref(f.ExitCode, 1) == 0
+
+	return recorded || observed.Pods.Interrupted.Has(replicatedJob)
 }
 
 // waitingMessage returns the message of a TrainJob whose pods are not ready. It names the blocker or else the unready replicated
 // job, after the failure that the TrainJob is recovering from.
 func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
-	js, jobs := observed.JobSet, next.JobsStatus
+	js := observed.JobSet
+	jobs := next.JobsStatus
 	notStarted := js == nil || JobSetSuspended(js)
 	switch {
 	case observed.Decision.Warning != nil:
@@ -313,7 +370,9 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	case js == nil:
 		return "Waiting for the JobSet to be created"
 	}
-	message, f := "Waiting for the JobSet to create its Jobs", CurrentFailure(next, js)
+
+	message := "Waiting for the JobSet to create its Jobs"
+	f := CurrentFailure(next, js)
 	if blocker := observed.Pods.BlockedBy; blocker != nil {
 		message = blocker.Message
 	} else if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active > s.Ready }); i >= 0 {
@@ -323,11 +382,13 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	} else if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active+s.Succeeded+s.Failed == 0 }); i >= 0 {
 		message = fmt.Sprintf("Waiting for replicated job %q to start", jobs[i].Name)
 	}
+
 	if f != nil {
 		message = fmt.Sprintf("Recovering from a failure in attempt %d: %s. %s", f.Attempt, DescribeFailure(f), message)
 	} else if restart := RestartMessage(next, js); restart != "" && next.Training == nil {
 		message = restart + ". " + message
 	}
+
 	return message
 }
 
@@ -370,6 +431,7 @@ func setConditions(status *trainer.TrainJobStatus, timestamp metav1.Time) {
 			meta.RemoveStatusCondition(&status.Conditions, string(state))
 			continue
 		}
+
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{
 			Type:               string(state),
 			Status:             metav1.ConditionTrue,
@@ -378,6 +440,7 @@ func setConditions(status *trainer.TrainJobStatus, timestamp metav1.Time) {
 			LastTransitionTime: timestamp,
 		})
 	}
+
 	if len(status.Conditions) == 0 {
 		status.Conditions = nil
 	}

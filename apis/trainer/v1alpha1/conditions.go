@@ -54,6 +54,9 @@ const (
 	ReasonQuotaExceeded = "QuotaExceeded"
 	// ReasonWaitingForScheduler means that no scheduler has reported on a pod.
 	ReasonWaitingForScheduler = "WaitingForScheduler"
+	// ReasonWaitingForLeaderPod means that JobSet's exclusive placement admits the other pods of a Job only after the first
+	// one is scheduled.
+	ReasonWaitingForLeaderPod = "WaitingForLeaderPod"
 	// ReasonInitContainerRunning means that an init container has not finished yet.
 	ReasonInitContainerRunning = "InitContainerRunning"
 	// ReasonInitContainerFailed means that an init container exited with a nonzero code.
@@ -62,7 +65,7 @@ const (
 	ReasonContainerNotReady = "ContainerNotReady"
 	// ReasonNodeUnreachable means that the Kubernetes node of a pod has stopped responding.
 	ReasonNodeUnreachable = "NodeUnreachable"
-	// ReasonPodStuckTerminating means that a Job waits for a pod that should have terminated by now.
+	// ReasonPodStuckTerminating means that the TrainJob waits for a pod that should have terminated by now.
 	ReasonPodStuckTerminating = "PodStuckTerminating"
 	// ReasonPodInterrupted means that a pod exited with code 0 after it was stopped, so its Job does not replace it.
 	ReasonPodInterrupted = "PodInterrupted"
@@ -85,6 +88,9 @@ const (
 	ReasonProgressDeadlineExceeded = "ProgressDeadlineExceeded"
 	// ReasonBackoffLimitExceeded means that the TrainJob failed because it had more counted failures than backoffLimit.
 	ReasonBackoffLimitExceeded = "BackoffLimitExceeded"
+	// ReasonPodFailurePolicy means that the TrainJob was not retried, because a failure matched a FailJob rule in a Job's
+	// podFailurePolicy.
+	ReasonPodFailurePolicy = "PodFailurePolicy"
 	// ReasonTrainingRuntimeNotSupported means that the TrainJob failed because its runtime kind is not supported.
 	ReasonTrainingRuntimeNotSupported = "TrainingRuntimeNotSupported"
 )

@@ -31,14 +31,28 @@ type RecoveryStatus struct {
 	// +optional
 	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
 
-	// excludedNodes lists the Kubernetes nodes that the TrainJob's pods avoid because of a node fault, oldest first.
+	// avoidedNodes lists the last three Kubernetes nodes on which an attempt failed, oldest first. The TrainJob's pods
+	// prefer other nodes.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=3
+	// +optional
+	AvoidedNodes []AvoidedNode `json:"avoidedNodes,omitempty"`
+
+	// faultyNodes lists the names of the Kubernetes nodes that have had one node fault. A second fault excludes the node.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=253
+	// +optional
+	FaultyNodes []string `json:"faultyNodes,omitempty"`
+
+	// excludedNodes lists the Kubernetes nodes that the TrainJob's pods cannot use because of a node fault, oldest first.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	// +optional
 	ExcludedNodes []ExcludedNode `json:"excludedNodes,omitempty"`
 
 	// shortAttempts is the number of attempts that have failed since an attempt last ran for ten minutes, excluding
-	// disruptions. It determines the backoff.
+	// disruptions after the first minute. It determines the backoff.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	ShortAttempts int32 `json:"shortAttempts,omitempty"`
@@ -49,17 +63,43 @@ type RecoveryStatus struct {
 	// +optional
 	NodeFaults int32 `json:"nodeFaults,omitempty"`
 
+	// suspectedDisruptions is the number of attempts that have failed with a suspected disruption. After 16, they count
+	// toward backoffLimit.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	SuspectedDisruptions int32 `json:"suspectedDisruptions,omitempty"`
+
 	// preflightRescheduled is true if a preflight check has caused a restart since the training pods were last ready.
 	// +optional
 	PreflightRescheduled bool `json:"preflightRescheduled,omitempty"`
 
-	// podReplacedTime is when a Job last replaced a failed pod with a pod that became ready. Failures before this time
-	// are not considered the cause of later failures.
+	// podReplacedTime is when a Job last replaced a failed pod with a pod that became ready, or because of a resume.
+	// Failures before this time are not considered the cause of later failures.
 	// +optional
 	PodReplacedTime *metav1.Time `json:"podReplacedTime,omitempty"`
+
+	// otherFailures holds the failures of the current attempt, besides lastFailure, that can still affect how it ends.
+	// Their pods may no longer exist.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=3
+	// +optional
+	OtherFailures []Failure `json:"otherFailures,omitempty"`
 }
 
-// ExcludedNode identifies a Kubernetes node that a TrainJob avoids.
+// AvoidedNode identifies a Kubernetes node that a TrainJob prefers not to use.
+type AvoidedNode struct {
+	// name is the name of the node.
+	// +kubebuilder:validation:MaxLength=253
+	// +required
+	Name string `json:"name"`
+
+	// reason is the CamelCase reason of the failure on the node, such as OOMKilled.
+	// +kubebuilder:validation:MaxLength=128
+	// +required
+	Reason string `json:"reason"`
+}
+
+// ExcludedNode identifies a Kubernetes node that a TrainJob does not use.
 type ExcludedNode struct {
 	// name is the name of the node.
 	// +kubebuilder:validation:MaxLength=253
@@ -73,15 +113,18 @@ type ExcludedNode struct {
 }
 
 // FailureCategory classifies a failure. For a TrainJob with a backoffLimit, it determines what the controller does next.
-// +kubebuilder:validation:Enum=Disruption;NodeFault;Preflight;Unschedulable;Stall;Error
+// +kubebuilder:validation:Enum=Disruption;SuspectedDisruption;NodeFault;Preflight;Unschedulable;Stall;Error
 type FailureCategory string
 
 const (
 	// CategoryDisruption means that a pod was evicted, preempted or deleted, or that its node shut down or was lost.
-	// The failure is not counted, and the next attempt starts immediately.
+	// The failure is not counted.
 	CategoryDisruption FailureCategory = "Disruption"
-	// CategoryNodeFault means that a pod could not run on its node. The failure is not counted, and later attempts
-	// avoid the node.
+	// CategorySuspectedDisruption means that a pod did not start or did not stop, although its node is not known to be
+	// down. The first 16 such failures are not counted.
+	CategorySuspectedDisruption FailureCategory = "SuspectedDisruption"
+	// CategoryNodeFault means that a pod could not run on its node, or had a hardware error. The failure is not counted,
+	// and later attempts avoid or exclude the node.
 	CategoryNodeFault FailureCategory = "NodeFault"
 	// CategoryPreflight means that a preflight check failed without identifying a faulty node (KEP-3416).
 	CategoryPreflight FailureCategory = "Preflight"
@@ -158,6 +201,10 @@ type Failure struct {
 	// time is when the failure occurred.
 	// +required
 	Time metav1.Time `json:"time"`
+
+	// exitTime is when the container exited, if that was later than the failure.
+	// +optional
+	ExitTime *metav1.Time `json:"exitTime,omitempty"`
 
 	// stallStartTime is when training stopped making progress, for a hang that the worker hook reported.
 	// +optional
@@ -241,6 +288,16 @@ const (
 	FailureNodeLost = "NodeLost"
 	// FailureNodeShutdown means that the kubelet stopped or rejected the pod because its node was shutting down.
 	FailureNodeShutdown = "NodeShutdown"
+	// FailurePodLost means that a pod did not terminate after its grace period, although its node is not known to be down.
+	FailurePodLost = "PodLost"
+	// FailurePodNotStarted means that the attempt failed while a pod was waiting for a node or for its container to be created.
+	FailurePodNotStarted = "PodNotStarted"
+	// FailureStartError means that the container runtime could not start a container.
+	FailureStartError = "StartError"
+	// FailureGPUHardwareError means that a container failed with an uncorrectable ECC or NVLink error.
+	FailureGPUHardwareError = "GPUHardwareError"
+	// FailureDeviceUnhealthy means that a container failed while the kubelet reported one of the pod's devices as unhealthy.
+	FailureDeviceUnhealthy = "DeviceUnhealthy"
 	// FailureScaledDown means that the remaining ranks of an elastic TrainJob exited after it was scaled down.
 	FailureScaledDown = "ScaledDown"
 	// FailurePeerFailed means that a container exited because it lost its connection to another rank.

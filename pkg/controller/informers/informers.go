@@ -165,7 +165,9 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 	}
 	for _, pod := range pods {
 		if pod.JobSetUID != js.UID {
-			children.HasOldPods = children.HasOldPods || !pod.Terminated
+			if !pod.Terminated {
+				children.OldPods = append(children.OldPods, pod)
+			}
 			continue
 		}
 		children.Pods = append(children.Pods, pod)

@@ -208,36 +208,6 @@ func (c *Controller) deletePod(deleted cache.DeletedObject[*podinfo.Pod]) {
 	}
 }
 
-// maxFailedPodsPerKind limits jobState.failedPods. The limit applies to each kind of failure, so that the errors of
-// thousands of ranks cannot displace the disruption that caused them.
-const maxFailedPodsPerKind = 20
-
-// retainFailedPod keeps a pod for the next sync if it has a failure.
-func (c *Controller) retainFailedPod(pod *podinfo.Pod) {
-	if pod.Failure == nil {
-		return
-	}
-	job := c.Informers.TrainJobForPod(pod)
-	if job == nil || trainjob.IsFinished(job) {
-		return
-	}
-	// Most deletions and all peer errors are the consequence of another failure.
-	isConsequence := func(f *trainer.Failure) bool {
-		return f.Reason == trainer.FailureDeleted || f.Reason == trainer.FailurePeerFailed
-	}
-	c.state.Update(job, func(s *jobState) {
-		similar := 0
-		for _, other := range s.failedPods {
-			if other.Failure.Category == pod.Failure.Category && isConsequence(other.Failure) == isConsequence(pod.Failure) {
-				similar++
-			}
-		}
-		if similar < maxFailedPodsPerKind {
-			s.failedPods = append(s.failedPods, pod)
-		}
-	})
-}
-
 // watchCABundle enqueues the TrainJobs that report progress whenever the CA bundle changes.
 func (c *Controller) watchCABundle(ctx context.Context) {
 	for {

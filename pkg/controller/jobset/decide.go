@@ -9,7 +9,6 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
@@ -111,16 +110,10 @@ func decideUpdate(o *observation) (action, time.Duration) {
 // delayUntilOldPodsExit postpones a create or resume action until the old pods have terminated, because the new pods
 // reuse their hostnames. It does not wait for lost pods, such as those on an unreachable node.
 func delayUntilOldPodsExit(o *observation, start action) (action, time.Duration) {
-	var remaining time.Duration
-	for _, pod := range o.children.Pods {
-		if isRunning(pod) {
-			return actionNone, 0
-		}
-		if lostTime, terminating := pod.LostTime(); terminating {
-			remaining = controller.MinDelay(remaining, lostTime.Sub(o.now))
-		}
+	if slices.ContainsFunc(o.children.Pods, isRunning) {
+		return actionNone, 0
 	}
-	if remaining > 0 {
+	if remaining := podinfo.UntilNextPodIsLost(o.children.Pods, o.now); remaining > 0 {
 		return actionNone, remaining
 	}
 	return start, 0
@@ -152,7 +145,8 @@ func outdatedJobs(o *observation) []*podinfo.Job {
 	var outdated []*podinfo.Job
 	for _, child := range o.children.Jobs {
 		rjob := rjobs[child.ReplicatedJob]
-		if rjob == nil || !child.DeletionTimestamp.IsZero() {
+		aboutToComplete := child.SuccessCriteriaMet && !child.Finished
+		if rjob == nil || aboutToComplete || !child.DeletionTimestamp.IsZero() {
 			continue
 		}
 		hasSucceededRanks := child.Succeeded > 0 && trainjob.IsTrainingJob(rjob) && !trainjob.IsSuspended(o.job)

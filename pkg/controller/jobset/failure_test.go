@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -39,6 +40,20 @@ func TestLastFailureAfterPodDeletion(t *testing.T) {
 		f.sync(writeStatus)
 		f.ExpectEvents(`Warning Restarted Restarting after a failure (attempt 2): pod "p0" on node "node-p0" failed with reason Error and exit code 1`)
 		f.sync()
+	})
+
+	runWithFixture(t, "a failure is kept until its JobSet is cached", func(t *testing.T, f *fixture) {
+		f.setupPending(builders.TorchSpec())
+		js := f.jobSet()
+		f.Delete(js)
+		f.editJob(builders.Suspend(true))
+		remove(f, builders.Pod(js, "p0"))
+		f.syncAndReset()
+
+		f.Set(js)
+		f.syncAndReset()
+		ct.Expect(t, "failed pod", "p0", ptr.Deref(f.job().Status.LastFailure, trainer.Failure{}).Pod)
+		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).failedPods))
 	})
 
 	runWithFixture(t, "a container exit caused by pod deletion is attributed to the deletion", func(t *testing.T, f *fixture) {

@@ -176,7 +176,7 @@ func (c *Controller) hideOldPodsFromDNS(ctx context.Context, o *observation) err
 	js := o.jobSet
 	network := ptr.Deref(js.Spec.Network, jobset.Network{})
 	hasService := trainjob.IsSingleAttempt(js) && ptr.Deref(network.EnableDNSHostnames, false)
-	if !hasService || trainjob.JobSetSuspended(js) || !o.children.HasOldPods || o.state.serviceRestrictedFor == js.UID {
+	if !hasService || trainjob.JobSetSuspended(js) || len(o.children.OldPods) == 0 || o.state.serviceRestrictedFor == js.UID {
 		return nil
 	}
 	name := cmp.Or(network.Subdomain, js.Name)

@@ -70,7 +70,7 @@ func TestRestart(t *testing.T) {
 		f.failJobSet(f.exited(1))
 		f.sync(confirmedWrite...)
 		f.expectState("Pending/Restarting", "attempt 2, 1 of 1 retries used", `pod "p1"`)
-		f.ExpectEvents("Warning Restarted Restarting after a failure")
+		f.ExpectEvents(`Normal NodeAvoided An attempt failed on node "node-p1"`, "Warning Restarted Restarting after a failure")
 		f.ExpectCount(1, "restarts_total", "Error")
 
 		f.restart()
@@ -162,13 +162,13 @@ func TestRestart(t *testing.T) {
 		f.sync(getJob, "list jobs", "list pods", createJobSet, writeStatus)
 	})
 
-	runWithFixture(t, "excludes a faulty node", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "names a faulty node", func(t *testing.T, f *fixture) {
 		f.setupTraining(withBackoffLimit)
 		f.failJobSet(func(pod *corev1.Pod) {
 			pod.Status = corev1.PodStatus{Phase: corev1.PodFailed, Reason: "UnexpectedAdmissionError"}
 		})
 		f.sync(confirmedWrite...)
-		f.ExpectEvents(`Warning NodeExcluded Node "node-p1"`, "Warning Restarted Restarting after a node fault (attempt 2, 0 of 1 retries used)")
+		f.ExpectEvents(`Warning NodeAvoided Node "node-p1"`, "Warning Restarted Restarting after a node fault (attempt 2, 0 of 1 retries used)")
 		f.ExpectCount(1, "node_faults_total", "node-p1")
 		f.ExpectCount(1, "restarts_total", "NodeFault")
 	})

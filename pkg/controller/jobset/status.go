@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -81,18 +80,6 @@ func followsLastWrite(o *observation, next *trainer.TrainJobStatus) (wait time.D
 	wait = min(earliest.Sub(o.now), errorStatusUpdateInterval)
 
 	return wait, wait > 0
-}
-
-// forgetFailedPods drops the retained pods that the status has taken into account. Those that failed during the sync remain.
-func (c *Controller) forgetFailedPods(o *observation) {
-	recorded := len(o.state.failedPods)
-	if recorded == 0 {
-		return
-	}
-
-	c.state.Update(o.job, func(s *jobState) {
-		s.failedPods = slices.Clone(s.failedPods[min(recorded, len(s.failedPods)):])
-	})
 }
 
 // errorToReport returns the error to report in the status of an unfinished TrainJob, or nil. transient is true if there is

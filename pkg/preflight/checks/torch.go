@@ -216,7 +216,7 @@ var torchErrors = []struct {
 	result  report.Result
 }{
 	{
-		pattern: regexp.MustCompile(`uncorrectable (ECC|NVLink) error`),
+		pattern: report.HardwareErrorRegexp,
 		result:  fail(report.Reschedule, report.ScopeNode, "GPUHardwareError", "", hintCordon),
 	},
 	{

@@ -18,9 +18,11 @@ func mainContainer(pod *corev1.Pod) string {
 			return name
 		}
 	}
+
 	if len(pod.Spec.Containers) == 0 {
 		return trainer.ContainerNode
 	}
+
 	return pod.Spec.Containers[0].Name
 }
 
@@ -66,11 +68,13 @@ func findLingeringContainer(pod *corev1.Pod) *Lingering {
 	if exit.ExitCode != 0 && pod.Spec.RestartPolicy != corev1.RestartPolicyNever {
 		return nil
 	}
+
 	for _, s := range pod.Status.ContainerStatuses {
 		if s.State.Terminated == nil {
 			return &Lingering{Container: intern(s.Name), ExitCode: exit.ExitCode, ExitTime: exit.FinishedAt.Time}
 		}
 	}
+
 	return nil
 }
 
@@ -84,9 +88,11 @@ func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 		}
 		// A container that never ran has no finish time.
 		if exit == nil || !t.FinishedAt.IsZero() && t.FinishedAt.Before(&exit.FinishedAt) {
-			container, exit = s.Name, t
+			container = s.Name
+			exit = t
 		}
 	}
+
 	for _, s := range pod.Status.InitContainerStatuses {
 		// An init container that is being retried in place has not failed yet.
 		crashLooping := s.State.Waiting != nil && s.State.Waiting.Reason == reasonCrashLoop
@@ -95,11 +101,14 @@ func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 			consider(s)
 		}
 	}
+
 	for _, s := range pod.Status.ContainerStatuses {
 		consider(s)
 	}
+
 	if exit == nil {
 		return mainContainer(pod), mainContainerExit(pod)
 	}
+
 	return container, exit
 }

@@ -25,11 +25,15 @@ const maxFailureMessage = 2048
 // MessageNodeLost is the message of a failure with reason NodeLost.
 const MessageNodeLost = "the node stopped responding"
 
+// reasonDeletionByPodGC is the reason of the DisruptionTarget condition of a pod whose node was deleted.
+const reasonDeletionByPodGC = "DeletionByPodGC"
+
 // peerErrorRegexp matches the errors that Gloo, NCCL and torchrun log when another rank has exited or does not respond. It
 // applies to containers without a result from the worker hook. Ranks often exit within the same second, so exit times alone
 // do not identify the rank that failed first.
 var peerErrorRegexp = regexp.MustCompile(`Connection closed by peer|gloo.*(Connection reset by peer|Timed out waiting)|` +
-	`ncclRemoteError|remote process exited|collective operation timeout|DistNetworkError|Rendezvous(Connection|Closed)Error`)
+	`ncclRemoteError|remote process exited|collective operation timeout|DistNetworkError|` +
+	`Rendezvous(Connection|Closed|Timeout)Error|DistStoreError: Timed out`)
 
 // stop describes how something other than a pod's own containers ended the pod.
 type stop struct {
@@ -42,7 +46,18 @@ type stop struct {
 // pod. Every deletion is reported as a disruption, because only the other objects show whether it was expected.
 func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	container, exit := findExit(pod)
-	stopped := cmp.Or(stoppedByKubelet(pod, exit), stoppedByDeletion(pod), markedAsFailed(pod, exit))
+
+	stopped := stoppedByKubelet(pod, exit)
+	if stopped == nil && isCleanup(pod) {
+		return nil
+	}
+	if stopped == nil {
+		stopped = stoppedByDeletion(pod)
+	}
+	if stopped == nil {
+		stopped = markedAsFailed(pod, exit)
+	}
+
 	if stopped == nil || stopped.failure.Reason == trainer.FailureDeleted {
 		exit = backdateToHookResult(exit)
 	}
@@ -56,7 +71,8 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	case stopped != nil && !exitedBeforeStop(pod, exit, stopped):
 		failure = stopped.failure
 		if !exit.FinishedAt.Time.Before(stopped.signalTime) {
-			failure.Container, failure.ExitCode = container, new(exit.ExitCode)
+			failure.Container = container
+			failure.ExitCode = new(exit.ExitCode)
 		}
 	case exit.ExitCode == 0:
 		return nil
@@ -75,6 +91,7 @@ func backdateToHookResult(exit *corev1.ContainerStateTerminated) *corev1.Contain
 	if exit == nil || exit.ExitCode == 0 {
 		return exit
 	}
+
 	result := workerhook.ParseResult(exit.Message)
 	if result == nil || result.Kind == workerhook.KindPeerError {
 		return exit
@@ -82,21 +99,35 @@ func backdateToHookResult(exit *corev1.ContainerStateTerminated) *corev1.Contain
 	if result.Time < exit.StartedAt.Unix() || result.Time <= 0 || result.Time >= exit.FinishedAt.Unix() {
 		return exit
 	}
+
 	exit = exit.DeepCopy()
 	exit.FinishedAt = metav1.Unix(result.Time, 0)
 	return exit
 }
 
-// delayedExit returns when the container exited if its failure was backdated, and nil otherwise. failure may be nil.
-func delayedExit(pod *corev1.Pod, failure *trainer.Failure) *metav1.Time {
-	if failure == nil {
-		return nil
-	}
-	fromHook := failure.Rank != nil || failure.Category == trainer.CategoryStall
-	if _, exit := findExit(pod); fromHook && failure.Time.Before(&exit.FinishedAt) {
+// laterExitTime returns when the pod's container exited if that was after its failure, and nil otherwise.
+func laterExitTime(pod *corev1.Pod, failure *trainer.Failure) *metav1.Time {
+	if _, exit := findExit(pod); exit != nil && failure.Time.Before(&exit.FinishedAt) {
 		return new(exit.FinishedAt)
 	}
+
 	return nil
+}
+
+// ownErrorBefore returns the own error of a container that exited after its pod was disrupted, unless the error clearly
+// followed the disruption. It returns nil if the pod's failure is not a disruption.
+func ownErrorBefore(pod *corev1.Pod, failure *trainer.Failure) *trainer.Failure {
+	if failure.Category != trainer.CategoryDisruption || ptr.Deref(failure.ExitCode, 0) == 0 {
+		return nil
+	}
+
+	container, exit := findExit(pod)
+	own := newContainerFailure(pod, container, backdateToHookResult(exit), nil)
+	if !trainjob.IsOwnError(own) || own.Time.Sub(failure.Time.Time) > MaxClockSkew {
+		return nil
+	}
+
+	return own
 }
 
 // exitedBeforeStop reports whether a container's exit, rather than the stop, determined the result of the pod.
@@ -104,20 +135,16 @@ func exitedBeforeStop(pod *corev1.Pod, exit *corev1.ContainerStateTerminated, st
 	if exit.FinishedAt.IsZero() {
 		return false
 	}
-	// A pod that has terminated is deleted without a grace period. The kubelet also does this to confirm a graceful
-	// deletion, which resets the deletion timestamp. The controller has seen the previous version in that case.
-	immediate := ptr.Deref(pod.DeletionGracePeriodSeconds, 1) == 0
+
 	earlier := exit.FinishedAt.Time.Before(stopped.signalTime)
 	switch {
-	case exit.ExitCode == 0 && immediate:
-		return !exit.FinishedAt.After(stopped.signalTime)
 	case exit.ExitCode == 0:
 		return earlier
-	case stopped.failure.Reason == trainer.FailureDeleted && exit.Reason == reasonUnknown:
-		return true // The container disappeared with its node, and the finish time is only when the node came back.
 	case stopped.failure.Reason == trainer.FailureDeleted:
-		return earlier && !immediate
+		// If the container disappeared with its node, the finish time is only when the node came back.
+		return earlier || exit.Reason == reasonUnknown
 	}
+
 	return earlier && pod.Spec.RestartPolicy == corev1.RestartPolicyNever // Otherwise the container was restarted.
 }
 
@@ -129,17 +156,20 @@ func stoppedByKubelet(pod *corev1.Pod, exit *corev1.ContainerStateTerminated) *s
 	if !hasCondition && !hasReason {
 		return nil
 	}
+
 	stopped := &stop{failure: &trainer.Failure{Message: textutil.FirstLine(pod.Status.Message)}}
 	if hasCondition {
 		// The kubelet adds the condition after the containers have stopped.
 		grace := time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)) * time.Second
-		stopped.signalTime = c.LastTransitionTime.Add(-grace - lostAfter)
+		stopped.signalTime = c.LastTransitionTime.Add(-grace - kubeletReportDelay)
 		stopped.failure.Message = textutil.FirstLine(c.Message)
 		stopped.failure.Time = c.LastTransitionTime
 	}
+
 	if exit != nil && !exit.FinishedAt.IsZero() {
 		stopped.failure.Time = exit.FinishedAt
 	}
+
 	stopped.failure.Category, stopped.failure.Reason = classifyKubeletStop(pod.Status.Reason, stopped.failure.Message)
 	return stopped
 }
@@ -160,6 +190,7 @@ func classifyKubeletStop(reason, message string) (trainer.FailureCategory, strin
 	case reason == "DeadlineExceeded":
 		return trainer.CategoryError, reason
 	}
+
 	return trainer.CategoryNodeFault, failureReason(reason)
 }
 
@@ -168,26 +199,30 @@ func stoppedByDeletion(pod *corev1.Pod) *stop {
 	if pod.DeletionTimestamp == nil {
 		return nil // A DisruptionTarget condition alone does not guarantee that the pod will be deleted.
 	}
+
 	grace := time.Duration(ptr.Deref(pod.DeletionGracePeriodSeconds, 0)) * time.Second
 	failure := &trainer.Failure{
 		Category: trainer.CategoryDisruption,
 		Reason:   trainer.FailureDeleted,
 		Time:     metav1.NewTime(pod.DeletionTimestamp.Add(-grace)),
 	}
+
 	c := getPodCondition(pod, corev1.DisruptionTarget)
 	if c.Status == corev1.ConditionTrue {
 		failure.Reason = trainer.FailureEvicted
 		failure.Message = textutil.FirstLine(c.Message)
 		failure.Time = c.LastTransitionTime
 	}
+
 	switch {
 	case c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler:
 		failure.Reason = trainer.FailurePreempted
-	case c.Reason == "DeletionByPodGC", isNodeNotReady(pod):
+	case c.Reason == reasonDeletionByPodGC, nodeNotReadySince(pod) != nil:
 		// If the other ranks fail first, the Job deletes a pod on an unreachable node before it is evicted.
 		failure.Reason = trainer.FailureNodeLost
 		failure.Message = MessageNodeLost
 	}
+
 	return &stop{failure: failure, signalTime: failure.Time.Time}
 }
 
@@ -197,6 +232,7 @@ func markedAsFailed(pod *corev1.Pod, exit *corev1.ContainerStateTerminated) *sto
 	if pod.Status.Phase != corev1.PodFailed || exit != nil {
 		return nil
 	}
+
 	failure := &trainer.Failure{
 		Category: trainer.CategoryDisruption,
 		Reason:   trainer.FailureDeleted,
@@ -205,15 +241,18 @@ func markedAsFailed(pod *corev1.Pod, exit *corev1.ContainerStateTerminated) *sto
 	for _, c := range pod.Status.Conditions {
 		failure.Time.Time = trainjob.LatestTime(failure.Time.Time, c.LastTransitionTime.Time)
 	}
+
 	return &stop{failure: failure}
 }
 
 // newContainerFailure describes a container that exited with a non-zero code. preflight may be nil.
 func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.ContainerStateTerminated, preflight *Report) *trainer.Failure {
-	message, result := strings.TrimSpace(exit.Message), workerhook.ParseResult(exit.Message)
+	message := strings.TrimSpace(exit.Message)
+	result := workerhook.ParseResult(exit.Message)
 	if result != nil {
 		message = textutil.Truncate(result.Message, maxFailureMessage)
 	}
+
 	failure := &trainer.Failure{
 		Category:  trainer.CategoryError,
 		Reason:    failureReason(exit.Reason),
@@ -222,22 +261,42 @@ func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.Contain
 		ExitCode:  new(exit.ExitCode),
 		Time:      exit.FinishedAt,
 	}
+
 	switch {
 	case container == trainer.ContainerPreflight && preflight != nil:
-		failure.Category, failure.Reason, failure.Message = preflight.category(), preflight.Reason, preflight.Message
+		failure.Category = preflight.category()
+		failure.Reason = preflight.Reason
+		failure.Message = preflight.Message
 		if preflight.PeerFailed {
 			failure.Reason = trainer.FailurePeerFailed
 		}
 	case exit.Reason == reasonUnknown, exit.Reason == reasonStatusUnknown:
-		failure.Category, failure.Reason = trainer.CategoryDisruption, trainer.FailureNodeLost
+		failure.Category = trainer.CategoryDisruption
+		failure.Reason = trainer.FailureNodeLost
 		failure.Message = "the container disappeared, probably because the node restarted"
 	case exit.Reason == trainer.FailureOOMKilled:
 		failure.Message = strings.TrimSpace(failure.Message + "\n" + describeMemoryLimit(pod, container))
 	case result != nil:
 		applyHookResult(failure, result)
-	case isPeerError(failure.Message):
-		failure.Reason = trainer.FailurePeerFailed
+		ClassifyHardwareError(failure, result.Message)
+	default:
+		text := errorText(failure.Message)
+		if peerErrorRegexp.MatchString(text) {
+			failure.Reason = trainer.FailurePeerFailed
+		}
+		ClassifyHardwareError(failure, text)
 	}
+
+	// A broken device can cause any error or hang, but it does not use up the container's memory.
+	unexplained := failure.Category == trainer.CategoryError || failure.Category == trainer.CategoryStall
+	if unexplained && failure.Reason != trainer.FailureOOMKilled && hasUnhealthyDevice(pod) {
+		if failure.Category == trainer.CategoryStall || failure.Reason == trainer.FailurePeerFailed {
+			failure.Rank = nil // The process is not the one at fault.
+		}
+		failure.Category = trainer.CategoryNodeFault
+		failure.Reason = trainer.FailureDeviceUnhealthy
+	}
+
 	return failure
 }
 
@@ -258,13 +317,36 @@ func applyHookResult(failure *trainer.Failure, result *workerhook.Result) {
 	}
 }
 
-// isPeerError reports whether the end of a log shows only the consequence of another rank's failure.
-func isPeerError(log string) bool {
+// errorText returns the part of the end of a log that describes why the container failed.
+func errorText(log string) string {
 	line := trainjob.LastError(log)
 	if line == "" || strings.Contains(line, "SIGABRT") { // NCCL's watchdog logs its error and aborts.
-		line = log
+		return log
 	}
-	return peerErrorRegexp.MatchString(line)
+
+	return line
+}
+
+// ClassifyHardwareError turns a container's error into a node fault if its text shows a hardware error.
+func ClassifyHardwareError(failure *trainer.Failure, text string) {
+	if failure.Category == trainer.CategoryError && report.HardwareErrorRegexp.MatchString(text) {
+		failure.Category = trainer.CategoryNodeFault
+		failure.Reason = trainer.FailureGPUHardwareError
+	}
+}
+
+// hasUnhealthyDevice reports whether a device plugin or DRA driver reports one of the pod's devices as unhealthy (KEP-4680).
+func hasUnhealthyDevice(pod *corev1.Pod) bool {
+	isUnhealthy := func(device corev1.ResourceHealth) bool { return device.Health == corev1.ResourceHealthStatusUnhealthy }
+	for _, container := range pod.Status.ContainerStatuses {
+		for _, resource := range container.AllocatedResourcesStatus {
+			if slices.ContainsFunc(resource.Resources, isUnhealthy) {
+				return true
+			}
+		}
+	}
+
+	return false
 }
 
 // category returns the failure category for a preflight container that exited with a non-zero code.
@@ -285,13 +367,6 @@ func describeMemoryLimit(pod *corev1.Pod, container string) string {
 		}
 	}
 	return "the node or the pod ran out of memory"
-}
-
-// isNodeNotReady reports whether the node lifecycle controller has marked the pod as not ready.
-// Unlike the kubelet, that controller sets no reason and leaves ContainersReady true.
-func isNodeNotReady(pod *corev1.Pod) bool {
-	ready := getPodCondition(pod, corev1.PodReady)
-	return ready.Status == corev1.ConditionFalse && ready.Reason == "" && getPodCondition(pod, corev1.ContainersReady).Status == corev1.ConditionTrue
 }
 
 // failureReason returns the kubelet's reason if it is a valid status reason, and trainer.FailureError otherwise.

@@ -228,7 +228,7 @@ func TestGetPodFailure(t *testing.T) {
 		"deleted and exited on SIGTERM": {
 			metadata: deletedAt10, spec: never, status: exited(143, 12, ""), want: exit("node", 143, disruption("Deleted", "", 10)),
 		},
-		"deleted and removed afterwards": {metadata: removedAt13, spec: never, status: exited(143, 12, ""), want: disruption("Deleted", "", 13)},
+		"deleted and removed afterwards": {metadata: removedAt13, spec: never, status: `phase: Failed, ` + exited(143, 12, "")},
 		"deleted after it crashed":       {metadata: deletedAt10, spec: never, status: exited(1, 9, ""), want: exit("node", 1, failure("Error", "", 9))},
 	} {
 		t.Run(name, func(t *testing.T) {

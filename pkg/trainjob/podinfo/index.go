@@ -34,10 +34,12 @@ func IndexWithDefaults(pod *corev1.Pod, firstIndexes map[string]int32) int32 {
 	if index, ok := firstIndexes[pod.Labels[jobset.ReplicatedJobNameKey]]; ok && first < 0 {
 		first = int64(index)
 	}
+
 	replica, index := Position(pod)
 	if first < 0 || index < 0 {
 		return -1
 	}
+
 	return int32(min(first+replica*max(parseMetadataInt(pod, trainer.AnnotationNodesPerReplica), 0)+index, math.MaxInt32))
 }
 
@@ -52,9 +54,11 @@ func parseMetadataInt(pod *corev1.Pod, key string) int64 {
 	if value == "" {
 		return -1 // Avoid allocating an error for most pods.
 	}
+
 	n, err := strconv.ParseInt(value, 10, 32)
 	if err != nil {
 		return -1
 	}
+
 	return max(n, -1)
 }

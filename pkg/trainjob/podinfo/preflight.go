@@ -25,8 +25,8 @@ const (
 	maxReportMessage = 1024
 	// reasonPreflightCrashed is the reason for a preflight container that failed without a report.
 	reasonPreflightCrashed = "PreflightCrashed"
-	// reasonPreflightStartError is the reason for a preflight container that the container runtime could not start.
-	reasonPreflightStartError = "PreflightStartError"
+	// ReasonPreflightStartError is the reason for a preflight container that the container runtime could not start.
+	ReasonPreflightStartError = "PreflightStartError"
 )
 
 // validReasonRegexp matches reason strings that are safe to use in a condition.
@@ -62,9 +62,11 @@ func preflightReport(pod *corev1.Pod) *Report {
 			terminated = cmp.Or(status.State.Terminated, status.LastTerminationState.Terminated)
 		}
 	}
+
 	if terminated == nil || terminated.ExitCode == report.ExitSignal {
 		return nil
 	}
+
 	r := &Report{
 		Node:     pod.Spec.NodeName,
 		Time:     terminated.FinishedAt.Time,
@@ -74,6 +76,7 @@ func preflightReport(pod *corev1.Pod) *Report {
 	if index := Index(pod); index >= 0 {
 		r.Index = fmt.Sprint(index)
 	}
+
 	parsed, err := report.Parse([]byte(terminated.Message))
 	podStopped := pod.DeletionTimestamp != nil || getPodCondition(pod, corev1.DisruptionTarget).Status == corev1.ConditionTrue
 	switch {
@@ -83,8 +86,8 @@ func preflightReport(pod *corev1.Pod) *Report {
 		r.Reason = report.ReasonPassed
 	case podStopped, terminated.Reason == reasonStatusUnknown:
 		return nil // The container was killed with its pod, or never started.
-	case terminated.Reason == reasonStartError:
-		r.Reason = reasonPreflightStartError
+	case terminated.Reason == trainer.FailureStartError:
+		r.Reason = ReasonPreflightStartError
 		r.Message = "the container runtime could not start the container: " + terminated.Message
 		r.NodeFault = true // A broken driver prevents the container from starting.
 	default:
@@ -92,6 +95,7 @@ func preflightReport(pod *corev1.Pod) *Report {
 		r.Message = strings.TrimSpace(fmt.Sprintf("container exited without a report: exit code %d (%s) %s",
 			terminated.ExitCode, terminated.Reason, terminated.Message))
 	}
+
 	r.Message = textutil.Truncate(strings.ToValidUTF8(redact.Sanitize(r.Message), "?"), maxReportMessage)
 	return r
 }
@@ -103,6 +107,7 @@ func (r *Report) copyResult(parsed *report.Report) {
 	if parsed.Hint != "" {
 		r.Message += "; " + parsed.Hint
 	}
+
 	switch {
 	case r.Outcome != report.Pass:
 		r.PeerFailed = parsed.Scope == report.ScopePeer
@@ -126,10 +131,12 @@ func (p *Pod) DescribePreflight() string {
 	if r.Index != "" {
 		subject = "pod " + r.Index
 	}
+
 	message := fmt.Sprintf("Preflight checks for %s on node %q: %s", subject, r.Node, r.Message)
 	if r.ExitCode != report.ExitPass {
 		message += fmt.Sprintf(" (exit code %d, %s)", r.ExitCode, r.Outcome.Action())
 	}
+
 	return message
 }
 
@@ -155,12 +162,15 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	if len(pods) == 0 {
 		return nil
 	}
+
 	attempt := slices.MaxFunc(pods, func(a, b *Pod) int { return cmp.Compare(a.Attempt, b.Attempt) }).Attempt
 	pods = slices.DeleteFunc(pods, func(pod *Pod) bool { return pod.Attempt != attempt })
+
 	// A Job can replace a failed pod within an attempt. Keep only the newest pod of each index.
 	slices.SortFunc(pods, func(a, b *Pod) int {
 		return cmp.Or(cmp.Compare(a.Index, b.Index), b.CreationTimestamp.Compare(a.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 	})
+
 	pods = slices.CompactFunc(pods, func(a, b *Pod) bool {
 		sameIndex := a.Index >= 0 && a.Index == b.Index
 		return sameIndex || a.Name == b.Name
@@ -171,9 +181,11 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	if current.Elastic != nil {
 		required = current.Elastic.MinNodes // The remaining pods may never be scheduled.
 	}
+
 	if !worst.Outcome.WorseThan(report.Pass) && len(pods) < int(required) {
 		return nil
 	}
+
 	status := &trainer.PreflightStatus{
 		Outcome: string(worst.Outcome),
 		Reason:  worst.Reason,
@@ -181,6 +193,7 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 		Attempt: attempt,
 		Time:    metav1.NewTime(worst.Time).Rfc3339Copy(),
 	}
+
 	for _, pod := range pods {
 		p := pod.Preflight
 		ownProblem := p.Outcome.WorseThan(report.Pass) && !p.PeerFailed && !p.GroupFailed
@@ -188,9 +201,11 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 			status.Nodes = append(status.Nodes, p.Node)
 		}
 	}
+
 	slices.Sort(status.Nodes)
 	status.Nodes = slices.Compact(status.Nodes)
 	status.Nodes = status.Nodes[:min(len(status.Nodes), MaxPreflightNodes)]
+
 	return status
 }
 

@@ -145,7 +145,9 @@ func TestSummarizePreflight(t *testing.T) {
 			job := builders.TrainJob("a")
 			job.Status.Resources.NumNodes = new(int32(2))
 			for range 2 {
-				summary, _ := Summarize(job, builders.JobSet(job), Children{Pods: tc.pods[1:], FailedPods: tc.pods[:1]}, builders.Epoch)
+				js := builders.JobSet(job)
+				tc.pods[0].JobSetUID = js.UID
+				summary, _ := Summarize(job, js, Children{Pods: tc.pods[1:], FailedPods: tc.pods[:1]}, builders.Epoch)
 				expectEqual(t, "result", tc.want, summary.Preflight)
 				slices.Reverse(tc.pods)
 			}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -38,8 +39,8 @@ type Children struct {
 	FailedPods []*Pod
 	// OldJobs are the Jobs of deleted JobSets that the garbage collector has not removed yet.
 	OldJobs []*Job
-	// HasOldPods is true if the TrainJob has a JobSet, and a pod of a deleted JobSet has not terminated.
-	HasOldPods bool
+	// OldPods are the pods of deleted JobSets that have not terminated, if the TrainJob has a JobSet.
+	OldPods []*Pod
 	// Events holds the latest failure for the JobSet and each Job and pod, keyed by UID.
 	Events map[types.UID]*Event
 	// UnschedulableGang describes a PodGroup that the scheduler cannot schedule, or is nil.
@@ -47,60 +48,134 @@ type Children struct {
 }
 
 // Summarize aggregates a JobSet's Jobs, pods and Events into the PodSummary used by trainjob.Next. js may be nil.
-// If a blocker is within its grace period, it also returns the time remaining until the blocker is reported.
+// It also returns the delay after which the summary can change even if no object does, or zero.
 func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now time.Time) (trainjob.PodSummary, time.Duration) {
-	summary := CountPods(js, children)
+	summary := CountPods(js, children, now)
+	requeueAfter := UntilNextPodIsLost(children.Pods, now)
 	if js == nil {
-		return summary, 0
+		return summary, requeueAfter
 	}
-	summary.Preflight = mostSeverePreflightStatus(slices.Concat(children.Pods, children.FailedPods), &job.Status)
+
+	failed := slices.DeleteFunc(slices.Clone(children.FailedPods), func(pod *Pod) bool { return pod.JobSetUID != js.UID })
+	summary.Preflight = mostSeverePreflightStatus(slices.Concat(children.Pods, failed), &job.Status)
 	if !trainjob.JobSetActive(js) {
-		return summary, 0
+		return summary, requeueAfter
 	}
 
 	current := job.Status.BlockedBy
-	blocker := jobSetBlocker(js, children, current)
-	var requeueAfter time.Duration
-	if !trainjob.JobSetSuspended(js) && !trainjob.IsSuspended(job) {
-		blocker = cmp.Or(blocker, jobBlocker(children, current), children.UnschedulableGang)
-		if blocker == nil {
-			blocker, requeueAfter = podBlocker(js, children, current, now)
-		}
-	}
+	blocker, blockerDelay := findBlocker(job, js, children, now)
+	gracePeriod := BlockerGracePeriod - trainjob.TimeInState(job, now)
 	switch {
 	case blocker == nil:
 	case current != nil && isSameBlocker(current, blocker):
 		summary.BlockedBy = current
+	case current == nil && gracePeriod > 0:
+		blockerDelay = gracePeriod
 	default:
-		if wait := BlockerGracePeriod - trainjob.TimeInState(job, now); current == nil && wait > 0 {
-			return summary, wait
-		}
 		summary.BlockedBy = blocker.DeepCopy()
 		summary.BlockedBy.Time = metav1.NewTime(now).Rfc3339Copy()
 	}
-	return summary, requeueAfter
+
+	return summary, shorterDelay(requeueAfter, blockerDelay)
+}
+
+// UntilNextPodIsLost returns the delay until the next of the terminating pods is lost, or zero if all of them are.
+func UntilNextPodIsLost(pods []*Pod, now time.Time) time.Duration {
+	var delay time.Duration
+	for _, pod := range pods {
+		if lostTime, terminating := pod.LostTime(); terminating && lostTime.After(now) {
+			delay = shorterDelay(delay, lostTime.Sub(now))
+		}
+	}
+
+	return delay
+}
+
+// shorterDelay returns the shorter of two delays, where zero means never.
+func shorterDelay(a, b time.Duration) time.Duration {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+
+	return min(a, b)
+}
+
+// findBlocker returns what keeps the pods of an active JobSet from starting, or nil. It also returns the time until the
+// result changes, or zero.
+func findBlocker(job *trainer.TrainJob, js *jobset.JobSet, children Children, now time.Time) (*trainer.Blocker, time.Duration) {
+	current := job.Status.BlockedBy
+	if blocker := jobSetBlocker(js, children, current); blocker != nil {
+		return blocker, 0
+	}
+	if trainjob.JobSetSuspended(js) || trainjob.IsSuspended(job) {
+		return nil, 0
+	}
+
+	rejection := jobBlocker(children, current)
+	if rejection != nil && rejection.Reason != trainer.ReasonWaitingForLeaderPod {
+		return rejection, 0
+	}
+
+	waiting, requeueAfter := podBlocker(js, children, current, now)
+	blocker := cmp.Or(children.UnschedulableGang, waiting, rejection)
+
+	unschedulable := blocker != nil && blocker.Reason == corev1.PodReasonUnschedulable
+	if unschedulable || rejection != nil {
+		if lost := lostExclusivePodBlocker(children, now); lost != nil {
+			return lost, 0
+		}
+	}
+
+	return blocker, requeueAfter
+}
+
+// lostExclusivePodBlocker returns a blocker for a lost pod that ties the new pods of its Job to its topology domain, or nil.
+func lostExclusivePodBlocker(children Children, now time.Time) *trainer.Blocker {
+	lost := slices.DeleteFunc(slices.Concat(children.OldPods, children.Pods), func(pod *Pod) bool {
+		return !pod.Exclusive || !pod.IsLost(now)
+	})
+	if len(lost) == 0 {
+		return nil
+	}
+
+	pod := slices.MinFunc(lost, func(a, b *Pod) int { return cmp.Compare(a.Name, b.Name) })
+
+	return &trainer.Blocker{
+		Reason: trainer.ReasonPodStuckTerminating,
+		Kind:   trainer.BlockerKindPod,
+		Name:   pod.Name,
+		Message: fmt.Sprintf("The pods cannot move to another topology domain, because JobSet's exclusive placement ties them to "+
+			"lost pod %q on node %q. If the node is powered off, an administrator can taint it with node.kubernetes.io/out-of-service.",
+			pod.Name, pod.Node),
+	}
 }
 
 // CountPods returns the part of the PodSummary that does not depend on the TrainJob. js may be nil.
-func CountPods(js *jobset.JobSet, children Children) trainjob.PodSummary {
+func CountPods(js *jobset.JobSet, children Children, now time.Time) trainjob.PodSummary {
 	summary := trainjob.PodSummary{
 		Ready:           map[string]int32{},
 		Succeeded:       map[string]int32{},
 		Active:          sets.New[string](),
 		PartiallyExited: sets.New[string](),
+		Interrupted:     sets.New[string](),
 	}
+
 	for _, pod := range children.Pods {
-		if !pod.Terminated {
+		if pod.IsActive(now) {
 			summary.Active.Insert(pod.ReplicatedJob)
 		}
 	}
+
 	if js == nil {
 		return summary
 	}
+
 	attempt := trainjob.JobSetAttempt(js)
 	for _, pod := range children.Pods {
 		switch {
 		case pod.Attempt != attempt || !pod.DeletionTimestamp.IsZero():
+		case pod.IsInterrupted():
+			summary.Interrupted.Insert(pod.ReplicatedJob)
 		case pod.Succeeded:
 			summary.Succeeded[pod.ReplicatedJob]++
 		case pod.Ready:
@@ -110,6 +185,7 @@ func CountPods(js *jobset.JobSet, children Children) trainjob.PodSummary {
 			}
 		}
 	}
+
 	summary.Start = js.CreationTimestamp.Time
 	training := trainjob.TrainingJobs(js)
 	for _, child := range children.Jobs {
@@ -117,15 +193,24 @@ func CountPods(js *jobset.JobSet, children Children) trainjob.PodSummary {
 			summary.Start = child.StartedAt
 		}
 	}
+
 	return summary
 }
 
+// followerRejectionRegexp matches the errors with which JobSet's exclusive placement delays all but the first pod of a Job.
+var followerRejectionRegexp = regexp.MustCompile(`follower pod node selector|this is an expected, transient error`)
+
 // describeRejection returns the reason and a hint for an error with which the API server rejected a Job or pod.
 func describeRejection(message string) (reason, hint string) {
-	if strings.Contains(message, "exceeded quota") {
+	switch {
+	case strings.Contains(message, "exceeded quota"):
 		return trainer.ReasonQuotaExceeded, "Creation will be retried. Reduce resource usage or increase the quota."
+	case followerRejectionRegexp.MatchString(message):
+		return trainer.ReasonWaitingForLeaderPod, "This is expected until the Job's first pod is scheduled to a node with the topology label."
 	}
-	return trainer.ReasonCreationFailed, "Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
+
+	return trainer.ReasonCreationFailed,
+		"Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
 }
 
 // jobSetBlocker returns a blocker if the JobSet controller fails to create a Job, Service or PersistentVolumeClaim. The cause is only
@@ -135,9 +220,11 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 	for i := range js.Spec.ReplicatedJobs {
 		replicas += int(js.Spec.ReplicatedJobs[i].Replicas)
 	}
+
 	if len(children.Jobs) >= replicas {
 		return nil
 	}
+
 	var blocker *trainer.Blocker
 	if event := children.Events[js.UID]; event != nil {
 		// The JobSet controller joins the per-Job errors in random order. Sort them and use the first one to keep the
@@ -154,9 +241,11 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 	} else if current != nil && current.Kind == trainer.BlockerKindJobSet && !current.Time.Before(&js.CreationTimestamp) {
 		blocker = current
 	}
+
 	if blocker == nil || slices.ContainsFunc(children.Jobs, func(job *Job) bool { return job.CreationTimestamp.After(blocker.Time.Time) }) {
 		return nil
 	}
+
 	return blocker
 }
 
@@ -168,9 +257,12 @@ var quotedPodNameRegexp = regexp.MustCompile(`^(pods?|Pod) "[^"]+"`)
 func jobBlocker(children Children, current *trainer.Blocker) *trainer.Blocker {
 	var first *trainer.Blocker
 	for _, job := range children.Jobs {
-		if !job.MissingPods || (first != nil && first.Name < job.Name) {
+		isLater := first != nil && first.Name < job.Name
+		if !job.MissingPods || isLater {
 			continue
 		}
+
+		wasBlocked := current != nil && current.Kind == trainer.BlockerKindJob && current.Name == job.Name
 		if event := children.Events[job.UID]; event != nil {
 			// Every retry uses a new pod name. Replace it to keep the message stable.
 			cause := quotedPodNameRegexp.ReplaceAllString(strings.TrimPrefix(event.Message, "Error creating: "), `$1 "`+job.Name+`-*"`)
@@ -181,10 +273,11 @@ func jobBlocker(children Children, current *trainer.Blocker) *trainer.Blocker {
 				Name:    job.Name,
 				Message: fmt.Sprintf("Job %q cannot create pods: %s. %s", job.Name, cause, hint),
 			}
-		} else if current != nil && current.Kind == trainer.BlockerKindJob && current.Name == job.Name && !current.Time.Before(&job.CreationTimestamp) {
+		} else if wasBlocked && !current.Time.Before(&job.CreationTimestamp) {
 			first = current
 		}
 	}
+
 	return first
 }
 
@@ -197,6 +290,7 @@ func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker, 
 		if pod.Waiting == nil || pod.Attempt != attempt || !pod.DeletionTimestamp.IsZero() {
 			continue
 		}
+
 		candidate := waitingPod{name: pod.Name, created: pod.CreationTimestamp.Time, Waiting: pod.Waiting}
 		switch event := children.Events[pod.UID]; {
 		case event != nil && pod.Preparing:
@@ -209,9 +303,11 @@ func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker, 
 			starting = append(starting, candidate)
 		}
 	}
+
 	if len(problems) > 0 {
 		return selectPod(problems, current).blocker(js.Namespace, "is blocked"), 0
 	}
+
 	return slowStartBlocker(js.Namespace, starting, current, now)
 }
 
@@ -221,16 +317,19 @@ func slowStartBlocker(namespace string, starting []waitingPod, current *trainer.
 	if len(starting) == 0 {
 		return nil, 0
 	}
+
 	pod := newestPod(starting)
 	if untilSlow := pod.created.Add(slowStartPeriod).Sub(now); untilSlow > 0 {
 		return nil, untilSlow
 	}
+
 	if current != nil && IsSlowStart(current) {
 		pod = selectPod(starting, current)
 		if wait := current.Time.Add(slowPodInterval).Sub(now); wait > 0 && pod.name != current.Name {
 			return current, wait
 		}
 	}
+
 	return pod.blocker(namespace, "is not ready yet"), 0
 }
 
@@ -254,7 +353,9 @@ func selectPod(pods []waitingPod, current *trainer.Blocker) waitingPod {
 }
 
 func newestPod(pods []waitingPod) waitingPod {
-	return slices.MaxFunc(pods, func(a, b waitingPod) int { return cmp.Or(a.created.Compare(b.created), cmp.Compare(a.name, b.name)) })
+	return slices.MaxFunc(pods, func(a, b waitingPod) int {
+		return cmp.Or(a.created.Compare(b.created), cmp.Compare(a.name, b.name))
+	})
 }
 
 func (p waitingPod) blocker(namespace, predicate string) *trainer.Blocker {
@@ -269,7 +370,7 @@ func (p waitingPod) blocker(namespace, predicate string) *trainer.Blocker {
 
 // IsSlowStart reports whether a blocker is a step that healthy pods also take.
 func IsSlowStart(blocker *trainer.Blocker) bool {
-	return blocker.Reason == reasonCreating || blocker.Reason == trainer.ReasonInitContainerRunning
+	return slices.Contains([]string{reasonCreating, trainer.ReasonInitContainerRunning, trainer.ReasonWaitingForLeaderPod}, blocker.Reason)
 }
 
 // volatileRegexp matches the parts of a message that change with every retry: counts as in "0/3 nodes are available:

@@ -55,10 +55,6 @@ type Member struct {
 	Attempt int32
 }
 
-// lostAfter is how long after the end of its grace period a pod that has not terminated is considered lost. A kubelet
-// needs a few seconds to report a pod that it has killed.
-const lostAfter = 30 * time.Second
-
 // Pod holds the fields of a pod that the controller caches.
 type Pod struct {
 	Identity
@@ -68,9 +64,9 @@ type Pod struct {
 	Node string
 	// Index is the pod's index among the training pods, or -1.
 	Index int32
-	// NodeNotReady is true if the pod is not ready only because its node has stopped responding.
-	NodeNotReady bool
-	// Ready is true if the pod has the Ready condition, or is PartiallyExited.
+	// NotStarted is true if the pod is waiting for a node, or for a container to be created.
+	NotStarted bool
+	// Ready is true if the pod has the Ready condition or is PartiallyExited, unless it has been stopped.
 	Ready bool
 	// PartiallyExited is true if some containers have exited with code 0, and the others are ready.
 	PartiallyExited bool
@@ -81,6 +77,12 @@ type Pod struct {
 	Terminated bool
 	// Preparing is true until the pod has its resource claims, volumes and network. Failures until then are reported only as Events.
 	Preparing bool
+	// DeletedWhileRunning is true during the grace period of a deletion. A pod that has terminated gets none.
+	DeletedWhileRunning bool
+	// Exclusive is true if JobSet's exclusive placement ties the pods of the Job to one topology domain.
+	Exclusive bool
+	// NodeNotReadySince is when the pod was marked as not ready because its node had stopped responding, or nil.
+	NodeNotReadySince *metav1.Time
 	// Preemption is the scheduler's message if it has preempted the pod.
 	Preemption string
 	// Waiting describes why the pod is not ready, or is nil.
@@ -92,8 +94,8 @@ type Pod struct {
 	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are left empty. If
 	// the pod reports a hang, the category is Stall and the index is that of the pod with the hung process, or nil.
 	Failure *trainer.Failure
-	// DelayedExit is when the container exited, if the time of Failure is an earlier one from the worker hook.
-	DelayedExit *metav1.Time
+	// OwnError is set if Failure is a disruption, and the container had an own error that may have preceded it.
+	OwnError *trainer.Failure
 }
 
 // Lingering describes a container that keeps a pod running after its main container has exited.
@@ -110,21 +112,32 @@ func FromPod(pod *corev1.Pod) *Pod {
 	preflight := preflightReport(pod) // The report is masked after it is parsed, because masking can corrupt JSON.
 	pod = maskMessages(pod)
 	info := &Pod{
-		Identity:     identityFromMeta(&pod.ObjectMeta),
-		Member:       memberFromLabels(pod.Labels),
-		Node:         intern(pod.Spec.NodeName),
-		Index:        Index(pod),
-		NodeNotReady: isNodeNotReady(pod),
-		Terminated:   pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed,
-		Preflight:    preflight,
-		Lingering:    findLingeringContainer(pod),
+		Identity:            identityFromMeta(&pod.ObjectMeta),
+		Member:              memberFromLabels(pod.Labels),
+		Node:                intern(pod.Spec.NodeName),
+		Index:               Index(pod),
+		NotStarted:          hasNotStarted(pod),
+		Terminated:          hasTerminated(pod),
+		DeletedWhileRunning: ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0,
+		Exclusive:           pod.Annotations[jobset.ExclusiveKey] != "" && pod.Annotations[jobset.NodeSelectorStrategyKey] == "",
+		NodeNotReadySince:   nodeNotReadySince(pod),
+		Preflight:           preflight,
+		Lingering:           findLingeringContainer(pod),
 	}
-	_, ready := ConditionTrueSince(pod, corev1.PodReady)
-	info.PartiallyExited = isPartiallyExited(pod) && !info.NodeNotReady
-	info.Ready = ready || info.PartiallyExited
+
 	info.Failure = getPodFailure(pod, info.Preflight)
-	info.DelayedExit = delayedExit(pod, info.Failure)
+	if info.Failure != nil {
+		info.Failure.ExitTime = laterExitTime(pod, info.Failure)
+		info.OwnError = ownErrorBefore(pod, info.Failure)
+	}
+
+	_, ready := ConditionTrueSince(pod, corev1.PodReady)
+	if !info.isStopped() {
+		info.PartiallyExited = isPartiallyExited(pod) && !info.NodeNotReady()
+		info.Ready = ready || info.PartiallyExited
+	}
 	info.Succeeded = info.Failure == nil && mainContainerSucceeded(pod)
+
 	if waiting := GetWaitingState(pod); waiting != nil {
 		_, prepared := ConditionTrueSince(pod, corev1.PodReadyToStartContainers)
 		noContainerStarted := waiting.Reason == reasonCreating || waiting.Reason == trainer.ReasonWaitingForScheduler
@@ -132,18 +145,12 @@ func FromPod(pod *corev1.Pod) *Pod {
 		waiting.Message = intern(waiting.Message)
 		info.Waiting = waiting
 	}
-	if c := getPodCondition(pod, corev1.DisruptionTarget); c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
+
+	c := getPodCondition(pod, corev1.DisruptionTarget)
+	if c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
 		info.Preemption = textutil.FirstLine(c.Message)
 	}
 	return info
-}
-
-// LostTime returns when the pod is considered lost unless it terminates first. It returns false if the pod is not terminating.
-func (p *Pod) LostTime() (time.Time, bool) {
-	if p.Terminated || p.DeletionTimestamp == nil {
-		return time.Time{}, false
-	}
-	return p.DeletionTimestamp.Add(lostAfter), true
 }
 
 // Identify returns a copy of a failure with the fields that identify the pod set.
@@ -182,6 +189,8 @@ type Job struct {
 	StartedAt time.Time
 	// FailedAt is when the Job controller determined that the Job failed, or zero. The Job's pods may still be terminating.
 	FailedAt time.Time
+	// FailureReason is the reason of that failure, such as PodFailurePolicy.
+	FailureReason string
 	// MissingPods is true if the Job has fewer active pods than expected.
 	MissingPods bool
 	// PodGroup is the name of the kube-scheduler PodGroup that the Job's pods belong to, or "".
@@ -191,6 +200,9 @@ type Job struct {
 	// TemplateGeneration is the pod template's trainer.AnnotationTemplateGeneration.
 	TemplateGeneration string
 }
+
+// IsStopped reports whether the Job is suspended, or has not started again yet.
+func (j *Job) IsStopped() bool { return j.Suspended || j.Resuming }
 
 // FromJob extracts the fields to cache from a Job.
 func FromJob(job *batchv1.Job) *Job {
@@ -205,21 +217,26 @@ func FromJob(job *batchv1.Job) *Job {
 		Succeeded:          job.Status.Succeeded,
 		TemplateGeneration: textutil.Truncate(job.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration], 32),
 	}
+
 	info.WaitsForTermination = ptr.Deref(job.Spec.PodReplacementPolicy, "") == batchv1.Failed
 	if group := job.Spec.Template.Spec.SchedulingGroup; group != nil {
 		info.PodGroup = ptr.Deref(group.PodGroupName, "")
 	}
+
 	info.JobSetUID = ""
 	if owner := metav1.GetControllerOfNoCopy(job); owner != nil {
 		info.JobSetUID = types.UID(textutil.Truncate(string(owner.UID), maxName))
 	}
+
 	for _, c := range slices.Backward(job.Status.Conditions) {
 		if c.Status != corev1.ConditionTrue {
 			continue
 		}
+
 		switch c.Type {
 		case batchv1.JobFailureTarget, batchv1.JobFailed:
 			info.FailedAt = c.LastTransitionTime.Time
+			info.FailureReason = textutil.Truncate(c.Reason, maxName)
 		case batchv1.JobSuccessCriteriaMet, batchv1.JobComplete:
 			info.SuccessCriteriaMet = true
 		case batchv1.JobSuspended:
@@ -227,14 +244,17 @@ func FromJob(job *batchv1.Job) *Job {
 		default:
 		}
 	}
+
 	if uncounted := job.Status.UncountedTerminatedPods; uncounted != nil {
 		info.Succeeded += int32(len(uncounted.Succeeded))
 	}
+
 	wanted := ptr.Deref(job.Spec.Parallelism, 1)
 	if job.Spec.Completions != nil {
 		wanted = min(wanted, *job.Spec.Completions-info.Succeeded)
 	}
 	info.MissingPods = job.Status.Active < wanted && !info.Suspended && !info.Finished && job.DeletionTimestamp.IsZero()
+
 	return info
 }
 
@@ -276,9 +296,11 @@ func FromEvent(event *corev1.Event) *Event {
 	if len(identity.Name) > maxName { // The name is the cache key, so it must remain unique.
 		identity.Name = string(event.UID)
 	}
+
 	if !isBlockerEvent(event) {
 		return &Event{Identity: identity}
 	}
+
 	return &Event{
 		Identity:   identity,
 		ObjectKind: event.InvolvedObject.Kind,

@@ -30,8 +30,8 @@ func TestFromPod(t *testing.T) {
 			`phase: Running, containerStatuses: [` + exited + `,` + running + `]`,
 			Pod{Succeeded: true, Ready: true, PartiallyExited: true, Lingering: &Lingering{Container: "b"}},
 		},
-		"volumes not mounted yet": {`phase: Pending`, Pod{Preparing: true, Waiting: creating}},
-		"volumes mounted":         {`phase: Pending, conditions: [{type: PodReadyToStartContainers, status: "True"}]`, Pod{Waiting: creating}},
+		"volumes not mounted yet": {`phase: Pending`, Pod{NotStarted: true, Preparing: true, Waiting: creating}},
+		"volumes mounted":         {`phase: Pending, conditions: [{type: PodReadyToStartContainers, status: "True"}]`, Pod{NotStarted: true, Waiting: creating}},
 		"a container failed": {
 			`phase: Running, containerStatuses: [{name: a, state: {terminated: {exitCode: 1}}}]`,
 			Pod{Failure: &trainer.Failure{Category: trainer.CategoryError, Reason: "Error", Container: "a", ExitCode: new(int32(1))}},

@@ -39,7 +39,6 @@ const (
 
 // Reasons that the kubelet reports for a terminated container.
 const (
-	reasonStartError = "StartError"
 	// reasonUnknown and reasonStatusUnknown mean that the container was gone when the kubelet looked for it.
 	reasonUnknown       = "Unknown"
 	reasonStatusUnknown = "ContainerStatusUnknown"
@@ -53,12 +52,13 @@ var imageReasons = []string{
 
 // GetWaitingState returns the reason a pod is not ready, or nil if it is ready or has terminated.
 func GetWaitingState(pod *corev1.Pod) *Waiting {
-	if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
+	if hasTerminated(pod) {
 		return nil
 	}
 	if pod.Spec.NodeName == "" {
 		return getSchedulingWaitingState(pod)
 	}
+
 	for i := range pod.Status.InitContainerStatuses {
 		status := &pod.Status.InitContainerStatuses[i]
 		switch terminated := status.State.Terminated; {
@@ -79,14 +79,21 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 			}
 		}
 	}
+
 	for i := range pod.Status.ContainerStatuses {
 		if status := &pod.Status.ContainerStatuses[i]; hasStartError(status) {
 			return getContainerWaitingState(pod, status)
 		}
 	}
+
 	if pod.Status.Phase != corev1.PodRunning {
-		return &Waiting{Reason: reasonCreating, Message: "the kubelet is setting up the pod's volumes and pulling its images", Expected: true}
+		return &Waiting{
+			Reason:   reasonCreating,
+			Message:  "the kubelet is setting up the pod's volumes and pulling its images",
+			Expected: true,
+		}
 	}
+
 	for _, status := range pod.Status.ContainerStatuses {
 		if status.State.Running != nil && !status.Ready {
 			return &Waiting{
@@ -96,6 +103,7 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -107,12 +115,17 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 			Hint:    "Check the controller that is responsible for removing the gate.",
 		}
 	}
+
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
 			// Keep only the first sentence. The rest of the message reports that preemption is not helpful.
 			cause, _, _ := strings.Cut(textutil.FirstLine(c.Message), ". ")
 			if c.Reason == "Schedulable" { // Volcano reports this for the pods of a gang that fit, while others do not.
-				return &Waiting{Reason: corev1.PodReasonUnschedulable, Message: "the other pods of its gang do not fit", Expected: true}
+				return &Waiting{
+					Reason:   corev1.PodReasonUnschedulable,
+					Message:  "the other pods of its gang do not fit",
+					Expected: true,
+				}
 			}
 			return &Waiting{
 				Reason:  cmp.Or(validReasonRegexp.FindString(c.Reason), corev1.PodReasonUnschedulable),
@@ -121,6 +134,7 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 			}
 		}
 	}
+
 	return &Waiting{
 		Reason:   trainer.ReasonWaitingForScheduler,
 		Message:  fmt.Sprintf("scheduler %q has not processed the pod", pod.Spec.SchedulerName),
@@ -131,7 +145,7 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 
 // getContainerWaitingState describes a container that the kubelet cannot start.
 func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiting {
-	waiting := &Waiting{Reason: cmp.Or(validReasonRegexp.FindString(status.State.Waiting.Reason), reasonStartError)}
+	waiting := &Waiting{Reason: cmp.Or(validReasonRegexp.FindString(status.State.Waiting.Reason), trainer.FailureStartError)}
 	detail := textutil.FirstLine(status.State.Waiting.Message)
 	switch last := status.LastTerminationState.Terminated; {
 	case slices.Contains(imageReasons, waiting.Reason):
@@ -142,9 +156,11 @@ func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *
 		if waiting.Reason == reasonImagePull { // The kubelet alternates between the two reasons.
 			waiting.Reason = reasonImageBackOff
 		}
+
 		waiting.Message = fmt.Sprintf("container %q cannot pull image %s: %s",
 			status.Name, textutil.FirstLine(status.Image), cmp.Or(detail, waiting.Reason))
 		waiting.Hint = "Verify that the image exists and can be pulled, or recreate the TrainJob with another image."
+
 		if waiting.Reason == reasonInvalidImage {
 			waiting.Hint = "Recreate the TrainJob with a valid image name."
 		}
@@ -157,6 +173,7 @@ func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *
 			waiting.Hint = findHint(detail, referenceHints)
 		}
 	}
+
 	return waiting
 }
 

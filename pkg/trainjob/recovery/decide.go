@@ -44,29 +44,47 @@ func (a *attempt) decide() trainjob.Decision {
 		return a.complete()
 	}
 
-	decision := trainjob.Decision{LastFailure: a.rootCause(), Recovery: a.status.Recovery}
-	end := cmp.Or(interrupted, a.findEnding())
+	soFar := a.diagnose(a.failures)
+	if a.restartable {
+		a.recordOtherFailures(soFar.cause)
+	}
+	decision := trainjob.Decision{LastFailure: soFar.cause, ExcusedError: soFar.excused, Recovery: a.status.Recovery}
+
+	end := interrupted
+	if end == nil {
+		end = a.findEnding()
+	}
 	if end != nil && a.restartable {
-		if a.otherJobsMayExplainFailure() {
+		if end.cause != nil {
+			return a.restartOrFail(diagnosis{cause: end.cause})
+		}
+
+		final := a.diagnoseEnding(nil)
+		if !isDisruption(final.cause) && a.otherJobsMayExplainFailure() {
 			decision.Deferred = true
 			return decision
 		}
-		return a.restartOrFail(end)
+
+		return a.restartOrFail(final)
 	}
 	if a.stopping() && interrupted == nil {
 		return decision
 	}
 
-	stall := a.findStall()
-	if stall != nil && stall.deadlineExceeded {
-		return a.enforceProgressDeadline(stall)
-	}
-	if stall != nil {
+	if stall := a.findStall(); stall != nil {
+		if stall.deadlineExceeded {
+			return a.enforceProgressDeadline(stall)
+		}
 		decision.Stall = stall.status
 	}
-	if end = cmp.Or(end, a.unreachableNode(), a.lostPodNotReplaced(), a.finishedPodKeptRunning()); end != nil {
+
+	if end == nil {
+		end = firstMatch(a.unreachableNode, a.lostPodNotReplaced, a.finishedPodKeptRunning)
+	}
+	if end != nil {
 		decision.Warning = a.warning(end)
 	}
+
 	return decision
 }
 
@@ -86,7 +104,11 @@ type attempt struct {
 	training map[string]bool
 	// needed contains the replicated jobs whose pods must all succeed.
 	needed map[string]bool
-	// failures are the failures that still affect the TrainJob, with the most likely root cause first.
+	// firstFailedJob is the Job that failed first, or nil.
+	firstFailedJob *podinfo.Job
+	// resumedAt is when a resume last replaced the pods, or zero.
+	resumedAt time.Time
+	// failures are the failures that still affect the TrainJob, sorted by compareFailures.
 	failures []*trainer.Failure
 	// exits are the pods' own failures that still affect the TrainJob. Unlike in failures, a hang names the pod that reported it.
 	exits []*trainer.Failure
@@ -99,25 +121,40 @@ func newAttempt(in Input) *attempt {
 		Input:    in,
 		status:   new(in.Job.Status),
 		number:   trainjob.JobSetAttempt(in.JobSet),
-		counts:   podinfo.CountPods(in.JobSet, in.Children),
+		counts:   podinfo.CountPods(in.JobSet, in.Children, in.Now),
 		training: trainjob.TrainingJobs(in.JobSet),
 	}
+
 	if minNodes, maxNodes, elastic := trainjob.ElasticBounds(in.JobSet); elastic && a.status.Elastic == nil {
-		a.status.Elastic = &trainer.ElasticStatus{MinNodes: minNodes, MaxNodes: maxNodes} // The first status write is still pending.
+		a.status.Elastic = &trainer.ElasticStatus{
+			MinNodes: minNodes,
+			MaxNodes: maxNodes,
+		} // The first status write is still pending.
 	}
+
 	hasLimit := trainjob.Limits(in.Job).BackoffLimit != nil
 	a.restartable = hasLimit && trainjob.IsSingleAttempt(in.JobSet) && !trainjob.IsBeingDeleted(in.Job)
 	a.jobs = filter(in.Children.Jobs, func(job *podinfo.Job) bool { return job.Attempt == a.number })
 	a.pods = filter(in.Children.Pods, func(pod *podinfo.Pod) bool { return pod.Attempt == a.number })
 	slices.SortFunc(a.pods, func(x, y *podinfo.Pod) int { return cmp.Compare(x.Name, y.Name) })
 	a.needed = a.neededJobs()
-	a.collectFailures()
+	a.resumedAt = a.findResumeTime()
+
+	if failed := a.failedJobs(); len(failed) > 0 {
+		a.firstFailedJob = slices.MinFunc(failed, func(x, y *podinfo.Job) int {
+			return cmp.Or(x.FailedAt.Compare(y.FailedAt), cmp.Compare(x.Name, y.Name))
+		})
+	}
+
+	a.collectEvidence()
 	return a
 }
 
 // findPod returns the pod of this attempt that has the given name, or nil.
 func (a *attempt) findPod(name string) *podinfo.Pod {
-	i, found := slices.BinarySearchFunc(a.pods, name, func(pod *podinfo.Pod, name string) int { return cmp.Compare(pod.Name, name) })
+	i, found := slices.BinarySearchFunc(a.pods, name, func(pod *podinfo.Pod, name string) int {
+		return cmp.Compare(pod.Name, name)
+	})
 	if !found {
 		return nil
 	}
@@ -136,7 +173,7 @@ func (a *attempt) reached(t time.Time) bool {
 	return false
 }
 
-// isLost reports whether a pod should have terminated by now, but has not.
+// isLost is like Pod.IsLost, but requests another decision for when the pod will be lost.
 func (a *attempt) isLost(pod *podinfo.Pod) bool {
 	lostTime, terminating := pod.LostTime()
 	return terminating && a.reached(lostTime)
@@ -161,11 +198,19 @@ func (a *attempt) warning(end *ending) *trainer.Blocker {
 	if end.pod == "" {
 		return nil
 	}
+
 	message := textutil.Capitalize(end.warning)
 	if current := ptr.Deref(a.status.BlockedBy, trainer.Blocker{}); current.Name == end.pod && current.Message == message {
 		return &current
 	}
-	return &trainer.Blocker{Reason: end.reason, Kind: trainer.BlockerKindPod, Name: end.pod, Message: message, Time: a.timestamp()}
+
+	return &trainer.Blocker{
+		Reason:  end.reason,
+		Kind:    trainer.BlockerKindPod,
+		Name:    end.pod,
+		Message: message,
+		Time:    a.timestamp(),
+	}
 }
 
 // filter returns the items that satisfy keep, in a new slice.
@@ -177,4 +222,13 @@ func filter[T any](items []T, keep func(T) bool) []T {
 		}
 	}
 	return kept
+}
+
+// first returns the first item that matches, or nil.
+func first[T any](items []*T, matches func(*T) bool) *T {
+	if i := slices.IndexFunc(items, matches); i >= 0 {
+		return items[i]
+	}
+
+	return nil
 }

@@ -263,7 +263,7 @@ func TestFailedJobSetWaitsForOtherJobs(t *testing.T) {
 		"the worker has terminated": {
 			now: 104, opts: launcherFailed(pod("p1", deleted(102), exited(0, 103))), want: "Restart Error/Error l counted",
 		},
-		"the worker is lost": {now: 162, opts: launcherFailed(pod("p1", deleted(102))), want: "Restart Disruption/NodeLost p1"},
+		"the worker is lost": {now: 162, opts: launcherFailed(pod("p1", deleted(102))), want: "Restart SuspectedDisruption/PodLost p1"},
 		"the worker's node was shutting down": {
 			now: 105, opts: launcherFailed(pod("p1", deleted(102), exited(0, 99), nodeShutdown(104))), want: "Restart Disruption/NodeShutdown p1",
 		},
@@ -297,7 +297,7 @@ func TestCause(t *testing.T) {
 			want: "Restart Disruption/NodeShutdown p1",
 		},
 		"a pod that does not terminate explains an earlier error": {
-			now: 161, opts: with(pod("p0", lostPeer(100)), jobFailing(101), pod("p1", deleted(101))), want: "Restart Disruption/NodeLost p1",
+			now: 161, opts: with(pod("p0", lostPeer(100)), jobFailing(101), pod("p1", deleted(101))), want: "Restart SuspectedDisruption/PodLost p1",
 		},
 		"a node that has restarted explains an earlier error": {
 			now: 125,
@@ -364,7 +364,10 @@ func TestCause(t *testing.T) {
 			want: "None Disruption/Evicted p1",
 		},
 		"a failure before a resume is forgotten": {
-			now: 200, opts: with(pod("p1", evicted(50)), status(func(s *trainer.TrainJobStatus) { s.ResumeTime = new(timeAt(150)) })), want: "None",
+			now: 200,
+			opts: with(pod("p1", evicted(50)), status(func(s *trainer.TrainJobStatus) { s.ResumeTime = new(timeAt(150)) }),
+				editJob("node", func(job *batchv1.Job) { job.Status.StartTime = new(timeAt(151)) })),
+			want: "None",
 		},
 		"the Job was already failing before a resume": {
 			now: 200,
@@ -479,8 +482,9 @@ func TestExcludedNodes(t *testing.T) {
 	for i := range maxExcludedNodes {
 		full = append(full, trainer.ExcludedNode{Name: fmt.Sprint("n", i)})
 	}
-	faults := with(status(func(s *trainer.TrainJobStatus) { s.Resources.NumNodes = new(int32(3)) }), pod("p1", rejected), pod("p2", rejected), failedAt(6))
-	faulty := []trainer.ExcludedNode{{Name: "node-p1", Reason: "UnexpectedAdmissionError"}, {Name: "node-p2", Reason: "UnexpectedAdmissionError"}}
+	faults := with(status(func(s *trainer.TrainJobStatus) { s.Resources.NumNodes = new(int32(3)) }),
+		pod("p1", preflightExit(21, "Node")), pod("p2", preflightExit(21, "Node")), failedAt(6))
+	faulty := []trainer.ExcludedNode{{Name: "node-p1", Reason: "CheckFailed"}, {Name: "node-p2", Reason: "CheckFailed"}}
 	expect(t, "nodes", faulty, newWorld(faults...).decide(9).Recovery.ExcludedNodes)
 
 	w := newWorld(append(faults, history(trainer.RecoveryStatus{ExcludedNodes: full}))...)
@@ -500,7 +504,7 @@ func TestBackoff(t *testing.T) {
 	}{
 		{exited(1, 20), 20, 0},
 		{exited(1, 20), 20, 10 * time.Second},
-		{evicted(20), 20, 0},
+		{evicted(70), 70, 0},
 		{exited(1, 609), 609, 20 * time.Second},
 		{exited(1, 20), 20, 40 * time.Second},
 		{exited(1, 20), 20, 80 * time.Second},

@@ -6,8 +6,11 @@
 //   - With a backoffLimit, each attempt is one JobSet. The decision ends the attempt once Kubernetes has concluded that it
 //     failed, or cannot conclude. The controller then deletes the JobSet and creates the next one.
 //
-// The files follow the questions in order: ending.go (has the attempt ended?), stall.go (is it stalled?), cause.go (why?) and
-// policy.go (what next?).
+// The files follow the questions in order:
+//   - What has happened? evidence.go collects the failures, except for those that deletions.go and outdated.go rule out.
+//   - Has the attempt ended? success.go, ending.go and stall.go.
+//   - Why? cause.go lists what explains an error, and ranks the rest.
+//   - What next? policy.go lists the action for each root cause.
 //
 // Functions in this package do not modify their arguments, call the API server or read the clock.
 package recovery

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,24 +48,30 @@ func (a *attempt) findEnding() *ending {
 	if end := a.failingJobWaitsOnlyForLostPods(); end != nil || a.trainingFinished() {
 		return end
 	}
-	return cmp.Or(a.failedPodKeptRunning(), a.rendezvousHostStopped(), a.unschedulableWithoutExcludedNodes())
+	return firstMatch(a.failedPodKeptRunning, a.rendezvousHostStopped, a.unschedulableWithoutExcludedNodes)
 }
 
-// interruptedPod returns the failure of a needed pod that was stopped and may have exited with code 0, or nil.
-func (a *attempt) interruptedPod() *trainer.Failure {
-	for _, f := range a.currentFailures() {
-		if a.isInterruption(f) {
-			return f
+// firstMatch returns the result of the first rule that matches, or nil.
+func firstMatch(rules ...func() *ending) *ending {
+	for _, rule := range rules {
+		if end := rule(); end != nil {
+			return end
 		}
 	}
+
 	return nil
 }
 
+// isInterruption reports whether a needed pod was stopped, and may have exited with code 0.
 func (a *attempt) isInterruption(f *trainer.Failure) bool {
 	if f.ExitCode == nil {
-		return f.Category == trainer.CategoryDisruption && a.isNeeded(f)
+		return isDisruption(f) && a.isNeeded(f)
 	}
-	return *f.ExitCode == 0 && (a.isNeeded(f) || a.belowMinNodes())
+	if *f.ExitCode != 0 {
+		return false
+	}
+
+	return a.isNeeded(f) || a.belowMinNodes()
 }
 
 // belowMinNodes reports whether an elastic TrainJob has too few pods to continue. It then needs all of them, because a Job
@@ -82,21 +87,25 @@ func (a *attempt) interruptedPodCountedAsSucceeded() *ending {
 	if len(interruptions) == 0 {
 		return nil
 	}
+
 	interrupted := sets.New[string]()
 	for _, f := range interruptions {
 		interrupted.Insert(f.Pod)
 	}
+
 	excess := map[string]int32{} // by replicated job
 	for _, job := range a.jobs {
 		if job.DeletionTimestamp.IsZero() {
 			excess[job.ReplicatedJob] += job.Succeeded
 		}
 	}
+
 	for _, pod := range a.pods {
 		if pod.Succeeded && pod.Terminated && !interrupted.Has(pod.Name) {
 			excess[pod.ReplicatedJob]--
 		}
 	}
+
 	for _, f := range interruptions {
 		// A Job also counts succeeded pods that have been removed since.
 		pod := a.findPod(f.Pod)
@@ -110,6 +119,7 @@ func (a *attempt) interruptedPodCountedAsSucceeded() *ending {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -133,13 +143,15 @@ func (a *attempt) failingJobWaitsOnlyForLostPods() *ending {
 // those pods anyway.
 func (a *attempt) otherJobsMayExplainFailure() bool {
 	finished := trainjob.JobSetFinishedCondition(a.JobSet)
-	if finished == nil || trainjob.JobSetCompleted(a.JobSet) || a.causeOfEnding(nil).Category == trainer.CategoryDisruption {
+	if finished == nil || trainjob.JobSetCompleted(a.JobSet) {
 		return false
 	}
+
 	failed := sets.New[podinfo.Member]()
 	for _, job := range a.failedJobs() {
 		failed.Insert(job.Member)
 	}
+
 	return slices.ContainsFunc(a.pods, func(pod *podinfo.Pod) bool {
 		switch {
 		case pod.Terminated || failed.Has(pod.Member):
@@ -162,10 +174,12 @@ func (a *attempt) lostPodIfNothingElseRuns(jobs []*podinfo.Job) *podinfo.Pod {
 	for _, job := range jobs {
 		members.Insert(job.Member)
 	}
+
 	remaining := filter(a.pods, func(pod *podinfo.Pod) bool { return !pod.Terminated && members.Has(pod.Member) })
 	if len(remaining) == 0 || len(filter(remaining, a.isLost)) < len(remaining) {
 		return nil
 	}
+
 	return remaining[0]
 }
 
@@ -213,7 +227,9 @@ func lingeringWarning(pod *podinfo.Pod) string {
 // continue without it.
 func (a *attempt) rendezvousHostStopped() *ending {
 	// Index 0 can exit because of a hang that is attributed to another pod.
-	hangs := filter(a.exits, func(f *trainer.Failure) bool { return f.Attempt == a.number && f.Category == trainer.CategoryStall })
+	hangs := filter(a.exits, func(f *trainer.Failure) bool {
+		return f.Attempt == a.number && f.Category == trainer.CategoryStall
+	})
 	for _, f := range filter(append(a.currentFailures(), hangs...), a.isRendezvousHost) {
 		pod := a.findPod(f.Pod)
 		stillRuns := pod != nil && !pod.Terminated && pod.DeletionTimestamp == nil
@@ -229,7 +245,7 @@ func (a *attempt) rendezvousHostStopped() *ending {
 func (a *attempt) jobMayBeFailing() bool {
 	failures := a.currentFailures()
 	deletions := filter(failures, isDeletion)
-	if len(a.failedJobs()) > 0 || len(deletions) == len(failures) {
+	if a.firstFailedJob != nil || len(deletions) == len(failures) {
 		return false
 	}
 	return slices.ContainsFunc(deletions, func(f *trainer.Failure) bool { return !a.reached(f.Time.Add(jobStatusDelay)) })
@@ -241,6 +257,7 @@ func (a *attempt) unschedulableWithoutExcludedNodes() *ending {
 	if len(excluded) == 0 || a.status.Training != nil {
 		return nil
 	}
+
 	waitedTooLong := func(pod *podinfo.Pod) bool {
 		unscheduled := pod.Node == "" && !pod.Terminated && pod.DeletionTimestamp == nil
 		return unscheduled && a.reached(pod.CreationTimestamp.Add(exclusionTimeout))
@@ -248,10 +265,12 @@ func (a *attempt) unschedulableWithoutExcludedNodes() *ending {
 	if !slices.ContainsFunc(a.pods, waitedTooLong) {
 		return nil
 	}
+
 	var names []string
 	for _, node := range excluded {
 		names = append(names, node.Name)
 	}
+
 	return &ending{cause: &trainer.Failure{
 		Category: trainer.CategoryUnschedulable,
 		Reason:   string(trainer.CategoryUnschedulable),
@@ -266,7 +285,7 @@ func (a *attempt) unschedulableWithoutExcludedNodes() *ending {
 // may recover before Kubernetes evicts the pod.
 func (a *attempt) unreachableNode() *ending {
 	for _, pod := range a.pods {
-		if pod.NodeNotReady && !pod.Terminated && pod.DeletionTimestamp == nil {
+		if pod.NodeNotReady() && !pod.Terminated && pod.DeletionTimestamp == nil {
 			return &ending{
 				reason: trainer.ReasonNodeUnreachable,
 				pod:    pod.Name,
@@ -287,6 +306,7 @@ func (a *attempt) lostPodNotReplaced() *ending {
 			waiting.Insert(job.Member)
 		}
 	}
+
 	for _, pod := range a.pods {
 		if waiting.Has(pod.Member) && a.isLost(pod) {
 			return &ending{
@@ -297,6 +317,7 @@ func (a *attempt) lostPodNotReplaced() *ending {
 			}
 		}
 	}
+
 	return nil
 }
 

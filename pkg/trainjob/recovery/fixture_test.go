@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -58,7 +60,9 @@ func newWorld(opts ...option) *world {
 	return w
 }
 
-func (w *world) decide(now int) trainjob.Decision {
+func (w *world) decide(now int) trainjob.Decision { return Decide(w.input(now)) }
+
+func (w *world) input(now int) Input {
 	in := Input{Job: w.job, JobSet: w.jobSet, ProgressServer: w.server, Now: builders.Time(now)}
 	for _, job := range w.jobs {
 		in.Children.Jobs = append(in.Children.Jobs, podinfo.FromJob(job))
@@ -69,7 +73,7 @@ func (w *world) decide(now int) trainjob.Decision {
 	for _, pod := range w.gone {
 		in.Children.FailedPods = append(in.Children.FailedPods, podinfo.FromPod(pod))
 	}
-	return Decide(in)
+	return in
 }
 
 // describe formats a decision as "ACTION [REASON] [CATEGORY/REASON POD] [counted]", with "None" for no action.
@@ -97,6 +101,8 @@ type testCase struct {
 	opts []option
 	// want is the result of describe.
 	want string
+	// excused is the pod of the excused error. It is checked only if it is set.
+	excused string
 	// warning is a substring of the warning, or "" if there must be none.
 	warning string
 	// requeue is the expected delay in seconds. It is checked only if it is set.
@@ -112,6 +118,9 @@ func runCases(t *testing.T, cases map[string]testCase) {
 			expect(t, "decision", tc.want, describe(w, d))
 			if got := d.Warning; (got == nil) != (tc.warning == "") || got != nil && !strings.Contains(got.Message, tc.warning) {
 				t.Errorf("Got warning %+v, want one that contains %q", got, tc.warning)
+			}
+			if tc.excused != "" {
+				expect(t, "pod of the excused error", tc.excused, ptr.Deref(d.ExcusedError, trainer.Failure{}).Pod)
 			}
 			if tc.requeue > 0 {
 				expect(t, "requeue delay", time.Duration(tc.requeue)*time.Second, d.RequeueAfter)
@@ -174,7 +183,8 @@ func neverReady(w *world) {
 func recorded(now int) option {
 	return func(w *world) {
 		d := w.decide(now)
-		w.job.Status.LastFailure, w.job.Status.Recovery = d.LastFailure, d.Recovery
+		w.job.Status.LastFailure = cmp.Or(d.LastFailure, w.job.Status.LastFailure)
+		w.job.Status.Recovery = cmp.Or(d.Recovery, w.job.Status.Recovery)
 		w.gone = nil
 	}
 }
@@ -314,9 +324,10 @@ func nodePressure(second int) builders.PodOption {
 	return disruptionTarget(corev1.PodReasonTerminationByKubelet, "The node was low on resource: memory.", second)
 }
 
+// unreachable marks a pod at t=100s as the node lifecycle controller does.
 func unreachable(pod *corev1.Pod) {
 	pod.Status.Conditions = []corev1.PodCondition{
-		{Type: corev1.PodReady, Status: corev1.ConditionFalse},
+		{Type: corev1.PodReady, Status: corev1.ConditionFalse, LastTransitionTime: timeAt(100)},
 		{Type: corev1.ContainersReady, Status: corev1.ConditionTrue},
 	}
 }
@@ -333,4 +344,36 @@ func preflightExit(code int32, scope string) builders.PodOption {
 		state := pod.Status.InitContainerStatuses[0].State.Terminated
 		state.Message = strings.ReplaceAll(state.Message, `"Node"`, strconv.Quote(scope))
 	}
+}
+
+// secondAttempt makes the objects belong to a second attempt that is not ready yet, after the first was Running.
+func secondAttempt(w *world) {
+	neverReady(w)
+	w.job.Status.FirstRunningTime = new(timeAt(-100))
+	w.job.Status.Restarts = 1
+	w.jobSet.Labels[trainer.LabelAttempt] = "2"
+	w.jobs[0].Labels[trainer.LabelAttempt] = "2"
+	for _, pod := range w.pods {
+		pod.Labels[trainer.LabelAttempt] = "2"
+	}
+}
+
+func parallelism(pods int32) option {
+	return func(w *world) { w.jobSet.Spec.ReplicatedJobs[0].Template.Spec.Parallelism = &pods }
+}
+
+const eccError = "RuntimeError: CUDA error: uncorrectable ECC error encountered"
+
+var (
+	unscheduled = builders.MarkUnschedulable("0/2 nodes are available")
+	cannotStart = exitedWith(corev1.ContainerStateTerminated{ExitCode: 128, Reason: "StartError", FinishedAt: timeAt(5)})
+)
+
+func failedWith(message string, second int) builders.PodOption {
+	return exitedWith(corev1.ContainerStateTerminated{ExitCode: 1, FinishedAt: timeAt(second), Message: message})
+}
+
+// raised terminates a pod with an exception that the worker hook has reported.
+func raised(failed, exited int) builders.PodOption {
+	return reported(`"kind": "Exception", "rank": 3`, failed, exited)
 }

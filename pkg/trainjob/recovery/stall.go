@@ -58,10 +58,12 @@ type stall struct {
 // findStall returns a stall once a symptom has lasted for half of the progress deadline, or nil.
 func (a *attempt) findStall() *stall {
 	trainingStarted := a.status.Training != nil && trainjob.IsSameAttempt(a.status, a.JobSet, a.counts)
-	if !trainingStarted || !trainjob.JobSetActive(a.JobSet) || a.stopping() || len(a.failedJobs()) > 0 || a.trainingFinished() {
+	if !trainingStarted || !trainjob.JobSetActive(a.JobSet) || a.stopping() || a.firstFailedJob != nil || a.trainingFinished() {
 		return nil
 	}
-	found, silence := a.podsNotReady(), a.noProgress()
+
+	found := a.podsNotReady()
+	silence := a.noProgress()
 	if found == nil {
 		found = silence
 	} else if silence != nil && silence.timerStart.Before(found.timerStart) {
@@ -69,16 +71,19 @@ func (a *attempt) findStall() *stall {
 		found.cause.Time = silence.cause.Time
 		found.timerStart = silence.timerStart
 	}
+
 	if found == nil {
 		return nil
 	}
 
 	// A progress server outage postpones the deadline, but does not clear a stall that is already in the status.
-	deadline, current := trainjob.ProgressDeadline(a.Job), a.status.GetStall()
+	deadline := trainjob.ProgressDeadline(a.Job)
+	current := a.status.GetStall()
 	reported := current != nil && current.Since.Equal(&found.cause.Time)
 	if !reported && !a.reached(found.timerStart.Add(cmp.Or(deadline/2, defaultStallThreshold))) {
 		return nil
 	}
+
 	s := &stall{
 		symptom:          *found,
 		status:           describeStall(found.cause),
@@ -87,6 +92,7 @@ func (a *attempt) findStall() *stall {
 	if reported && current.Reason == s.status.Reason && !s.deadlineExceeded {
 		s.status = current // Avoid a write if only the pod or the error text changed.
 	}
+
 	return s
 }
 
@@ -113,17 +119,20 @@ func (a *attempt) podsNotReady() *symptom {
 	if a.status.State != trainer.TrainJobPending || a.status.LastTransitionTime == nil || a.trainingPodsReady() {
 		return nil
 	}
+
 	since := a.status.LastTransitionTime.Time
 	timerStart := since
 	if reported := a.status.LastProgressTime; reported != nil && reported.After(since) {
 		since = reported.Time
 		timerStart = a.silenceStart(since)
 	}
+
 	cause := a.newStallCause(trainer.StallPodsNotReady, "some training pods are missing", since)
 	if pod := a.findUnreadyPod(); pod != nil {
 		cause.Message = describeUnreadyPod(pod)
 		cause = pod.Identify(*cause)
 	}
+
 	return &symptom{cause: cause, timerStart: timerStart}
 }
 
@@ -146,8 +155,9 @@ func (a *attempt) findUnreadyPod() *podinfo.Pod {
 	var unready *podinfo.Pod
 	for _, pod := range a.pods {
 		switch {
-		case !a.training[pod.ReplicatedJob] || pod.Ready || pod.Succeeded || pod.Terminated:
-		case pod.NodeNotReady:
+		case !a.training[pod.ReplicatedJob] || pod.Ready || pod.Succeeded:
+		case pod.Terminated && !pod.IsInterrupted(): // Its Job replaces it.
+		case pod.NodeNotReady():
 			return pod
 		case unready == nil:
 			unready = pod
@@ -158,10 +168,12 @@ func (a *attempt) findUnreadyPod() *podinfo.Pod {
 
 func describeUnreadyPod(pod *podinfo.Pod) string {
 	switch {
-	case pod.NodeNotReady:
+	case pod.NodeNotReady():
 		return podinfo.MessageNodeLost
 	case pod.DeletionTimestamp != nil:
 		return "the pod is terminating"
+	case pod.IsInterrupted():
+		return fmt.Sprintf("the pod was stopped (%s)", pod.Failure.Reason)
 	case pod.Waiting != nil && !pod.Waiting.Expected:
 		return pod.Waiting.Message
 	}

@@ -13,9 +13,6 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// reasonAllJobsCompleted is the reason of JobSet's Completed condition. JobSet does not export it from its API package.
-const reasonAllJobsCompleted = "AllJobsCompleted"
-
 // successTargets returns a function that reports whether the JobSet's success policy applies to a replicated job.
 func (a *attempt) successTargets() func(replicatedJob string) bool {
 	targets := sets.New(ptr.Deref(a.JobSet.Spec.SuccessPolicy, jobset.SuccessPolicy{}).TargetReplicatedJobs...)
@@ -25,7 +22,8 @@ func (a *attempt) successTargets() func(replicatedJob string) bool {
 // neededJobs returns the replicated jobs that the success policy targets or that another job waits for. It omits those
 // that can succeed without all of their pods.
 func (a *attempt) neededJobs() map[string]bool {
-	isTarget, awaited := a.successTargets(), sets.New[string]()
+	isTarget := a.successTargets()
+	awaited := sets.New[string]()
 	for i := range a.JobSet.Spec.ReplicatedJobs {
 		for _, dependency := range a.JobSet.Spec.ReplicatedJobs[i].DependsOn {
 			if dependency.Status == jobset.DependencyComplete {
@@ -33,11 +31,13 @@ func (a *attempt) neededJobs() map[string]bool {
 			}
 		}
 	}
+
 	needed := map[string]bool{}
 	for _, job := range a.jobs {
 		required := isTarget(job.ReplicatedJob) || awaited.Has(job.ReplicatedJob)
 		needed[job.ReplicatedJob] = required && !job.HasSuccessPolicy
 	}
+
 	return needed
 }
 
@@ -64,15 +64,19 @@ func (a *attempt) successCriteriaMet() bool {
 	if trainjob.JobSetCompleted(a.JobSet) {
 		return true
 	}
-	isTarget, required := a.successTargets(), 0
+
+	isTarget := a.successTargets()
+	required := 0
 	for i := range a.JobSet.Spec.ReplicatedJobs {
 		if rjob := &a.JobSet.Spec.ReplicatedJobs[i]; isTarget(rjob.Name) {
 			required += int(rjob.Replicas)
 		}
 	}
+
 	if policy := a.JobSet.Spec.SuccessPolicy; policy != nil && policy.Operator == jobset.OperatorAny {
 		required = min(required, 1)
 	}
+
 	return required > 0 && len(a.succeededJobs()) >= required
 }
 
@@ -86,27 +90,53 @@ func (a *attempt) trainingFinished() bool {
 	if a.status.Elastic != nil {
 		return slices.ContainsFunc(a.pods, func(pod *podinfo.Pod) bool { return pod.Index == 0 && pod.Succeeded })
 	}
+
 	rjob := &a.JobSet.Spec.ReplicatedJobs[i]
 	return a.counts.Succeeded[rjob.Name] >= max(trainjob.PodCount(rjob), 1)
 }
 
 // complete returns the decision for an attempt that has met its success criteria. The TrainJob normally completes with its
-// JobSet, so there is an action only if the JobSet cannot complete.
+// JobSet, so there is an action only if the JobSet may never complete.
 func (a *attempt) complete() trainjob.Decision {
-	decision := trainjob.Decision{Action: trainjob.ActionComplete, Reason: reasonAllJobsCompleted}
+	completeNow := func(detail string) trainjob.Decision {
+		return trainjob.Decision{
+			Action:    trainjob.ActionComplete,
+			Succeeded: true,
+			Reason:    trainjob.ReasonAllJobsCompleted,
+			Message:   "The required Jobs succeeded. " + detail,
+		}
+	}
+
+	// Keep an interruption in the status even if its Job has not counted it yet, so that the caller reads the Jobs live.
+	wait := trainjob.Decision{LastFailure: first(a.currentFailures(), a.isInterruption)}
+	wait.Succeeded = wait.LastFailure == nil && !slices.ContainsFunc(a.pods, a.hasUnknownResult)
+
+	jobSetFinished := trainjob.JobSetFinishedCondition(a.JobSet) != nil
+	suspended := trainjob.IsSuspended(a.Job) || trainjob.JobSetSuspended(a.JobSet)
 	switch {
 	case trainjob.JobSetCompleted(a.JobSet):
-		// Keep an interruption in the status even if its Job has not counted it yet, so that the caller reads the Jobs live.
-		return trainjob.Decision{LastFailure: a.interruptedPod()}
-	case trainjob.JobSetFinishedCondition(a.JobSet) != nil && a.restartable:
-		decision.Message = "The required Jobs succeeded. Another Job failed, which does not affect the result"
-		return decision
-	case trainjob.JobSetFinishedCondition(a.JobSet) != nil:
-		return trainjob.Decision{LastFailure: a.rootCause()}
+		return wait
+	case jobSetFinished && a.restartable:
+		return completeNow("Another Job failed, which does not affect the result")
+	case jobSetFinished:
+		return trainjob.Decision{LastFailure: a.diagnose(a.failures).cause}
+	case suspended && wait.Succeeded:
+		return completeNow("The suspension does not affect the result")
 	}
+
 	if lost := a.lostPodIfNothingElseRuns(a.succeededJobs()); lost != nil {
-		decision.Message = fmt.Sprintf("The required Jobs succeeded. Pod %q on node %q is still terminating", lost.Name, lost.Node)
-		return decision
+		return completeNow(fmt.Sprintf("Pod %q on node %q is still terminating", lost.Name, lost.Node))
 	}
-	return trainjob.Decision{}
+
+	return wait
+}
+
+// hasUnknownResult reports whether a needed pod still appears to run although its Job has succeeded. The pod cache is then
+// stale, and may yet show that the pod was interrupted.
+func (a *attempt) hasUnknownResult(pod *podinfo.Pod) bool {
+	if pod.Terminated || pod.Succeeded || pod.DeletionTimestamp != nil || !a.isNeeded(pod.Identify(trainer.Failure{})) {
+		return false
+	}
+
+	return slices.ContainsFunc(a.jobs, func(job *podinfo.Job) bool { return job.Member == pod.Member && job.SuccessCriteriaMet })
 }

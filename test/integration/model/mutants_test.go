@@ -305,7 +305,7 @@ var mutants = []mutant{{
 	violation: "no owned JobSet finished",
 }, {
 	name:      "lost pods stay in the Service",
-	edits:     []edit{{file: restartFile, old: `!o.children.HasOldPods`, new: `OLD || MUTANT`}},
+	edits:     []edit{{file: restartFile, old: `len(o.children.OldPods) == 0`, new: `OLD || MUTANT`}},
 	violation: "still selects a lost pod",
 }}
 

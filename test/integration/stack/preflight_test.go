@@ -160,14 +160,19 @@ func TestPreflightNodeExclusion(t *testing.T) {
 
 			fail(t, bad)
 			if moved := waitForReplacementPod(t, bad); moved.Spec.NodeName == bad.Spec.NodeName {
-				t.Errorf("the replacement pod was scheduled on the excluded node %s", bad.Spec.NodeName)
+				t.Errorf("the replacement pod was scheduled on the faulty node %s", bad.Spec.NodeName)
 			}
 			status := env.TrainJob(t, namespace, "a").Status
 			want := []trainer.ExcludedNode{{Name: bad.Spec.NodeName, Reason: reason}}
+			event := "NodeExcluded"
+			if reason == "PreflightStartError" { // No check has confirmed the fault.
+				want = nil
+				event = "NodeAvoided"
+			}
 			if r := status.Recovery; status.Restarts != 2 || r == nil || r.CountedFailures != 1 || !slices.Equal(r.ExcludedNodes, want) {
 				t.Errorf("got %d restarts and status.recovery %+v, want 2 restarts, 1 counted failure and excluded nodes %v", status.Restarts, r, want)
 			}
-			waitForWarning(t, namespace, "NodeExcluded", bad.Spec.NodeName)
+			waitForWarning(t, namespace, event, bad.Spec.NodeName)
 		})
 	}
 }

@@ -1,0 +1,138 @@
+package recovery
+
+import (
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+// A pod does not show who deleted it. This file recognizes the deletions by its own Job or JobSet, which are not disruptions.
+
+// expectedDeletions returns a function that reports whether a pod was deleted because of a restart, a suspension or
+// the end of training.
+func (a *attempt) expectedDeletions() func(*podinfo.Pod) bool {
+	jobs := map[podinfo.Member]*podinfo.Job{}
+	for _, job := range a.jobs {
+		jobs[job.Member] = job
+	}
+	finished := a.trainingFinished()
+
+	return func(pod *podinfo.Pod) bool {
+		if !isDeletion(pod.Failure) {
+			return false
+		}
+
+		job := jobs[pod.Member]
+		deletedAfterTraining := finished && a.training[pod.ReplicatedJob] && !a.isRendezvousHost(pod.Identify(*pod.Failure))
+
+		return pod.Attempt != a.number || a.stoppedOnRequest(pod, job) || deletedAfterTraining
+	}
+}
+
+// stoppedOnRequest reports whether a deleted pod was stopped by a suspension, or by the deletion of the TrainJob or its JobSet.
+// job is the pod's Job, or nil.
+func (a *attempt) stoppedOnRequest(pod *podinfo.Pod, job *podinfo.Job) bool {
+	switch {
+	case job == nil:
+		return a.stopping()
+	case pod.Failure.Time.Time.Before(job.StartedAt):
+		return true
+	case job.SuccessCriteriaMet || !job.FailedAt.IsZero():
+		return false // The deletion may be the reason for the Job's result.
+	}
+
+	return a.stopping() || job.IsStopped()
+}
+
+// deletionsByFailedJobs returns a function that reports whether a pod was deleted because a Job had failed. A Job deletes its
+// pods before it updates its status, and timestamps have a resolution of one second. failed holds the pods with a failure.
+func (a *attempt) deletionsByFailedJobs(failed []*podinfo.Pod) func(*trainer.Failure) bool {
+	job := a.firstFailedJob
+	trigger := a.firstTrigger(failed)
+
+	return func(f *trainer.Failure) bool {
+		if !isDeletion(f) || f.Attempt != a.number {
+			return false
+		}
+
+		deleted := f.Time.Time
+		var tolerance time.Duration
+		if a.isRecordedCause(f) {
+			tolerance = podinfo.MaxClockSkew // The deletion was seen first, so the node's clock may be behind.
+		}
+		followsTrigger := trigger != nil && deleted.Sub(trigger.Time) > tolerance
+
+		if job == nil {
+			// The Job may tolerate the other failure, and then such a deletion decides the result.
+			decisive := a.isRendezvousHost(f) || ptr.Deref(f.ExitCode, 1) == 0
+			return followsTrigger && !decisive
+		}
+
+		switch lead := job.FailedAt.Sub(deleted); {
+		case lead < 0:
+			return true
+		case lead == 0:
+			// The deletion has failed the Job, unless something else can have: another pod, container restarts or a deadline.
+			return trigger != nil || !job.KeepsFailedPods || job.FailureReason == batchv1.JobReasonDeadlineExceeded
+		default:
+			return followsTrigger && lead <= podinfo.MaxClockSkew // The Job controller's clock may be ahead.
+		}
+	}
+}
+
+// firstTrigger returns the time of the first failure, other than a deletion, that can have failed a Job. It returns nil if
+// there is none.
+func (a *attempt) firstTrigger(failed []*podinfo.Pod) *metav1.Time {
+	candidates := filter(a.recordedFailures(), func(f *trainer.Failure) bool { return isDisruption(f) || a.isRecordedCause(f) })
+	for _, pod := range failed {
+		// A Job does not see the error of a pod that is deleted before it has terminated.
+		if isDisruption(pod.Failure) || !pod.DeletedWhileRunning {
+			candidates = append(candidates, exitOf(pod))
+		}
+	}
+
+	failedFirst := sets.New[string]()
+	for _, job := range a.failedJobs() {
+		if job.FailedAt.Equal(a.firstFailedJob.FailedAt) {
+			failedFirst.Insert(job.ReplicatedJob)
+		}
+	}
+
+	triggers := filter(candidates, func(f *trainer.Failure) bool {
+		inFailedJob := a.firstFailedJob == nil || failedFirst.Has(f.ReplicatedJob)
+		return inFailedJob && !isDeletion(f) && f.Attempt == a.number && a.stillAffectsTrainJob(f)
+	})
+	if len(triggers) == 0 {
+		return nil
+	}
+
+	return &slices.MinFunc(triggers, compareTimes).Time
+}
+
+// removedByScaleDown reports whether an elastic TrainJob no longer has a pod with the given index.
+func (a *attempt) removedByScaleDown(index int32) bool {
+	return a.status.Elastic != nil && trainjob.TrainerIndex(a.JobSet) >= 0 && index >= a.elasticNodes()
+}
+
+// elasticNodes returns the number of pods that an elastic TrainJob should have, or 0 if it is unknown.
+func (a *attempt) elasticNodes() int32 {
+	i := trainjob.TrainerIndex(a.JobSet)
+	if i < 0 {
+		return 0
+	}
+
+	nodes := trainjob.PodCount(&a.JobSet.Spec.ReplicatedJobs[i])
+	if t := a.Job.Spec.Trainer; t != nil && t.NumNodes != nil {
+		nodes = min(nodes, *t.NumNodes) // The cached JobSet may not reflect the scale-down yet.
+	}
+
+	return nodes
+}

@@ -1,0 +1,83 @@
+package recovery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+func TestAvoidedNodes(t *testing.T) {
+	var recovery trainer.RecoveryStatus
+	for _, step := range []struct {
+		name     string
+		node     string
+		failure  builders.PodOption
+		avoided  string
+		excluded string
+	}{
+		{name: "an eviction", node: "a", failure: evicted(5)},
+		{name: "a peer error", node: "a", failure: lostPeer(5)},
+		{name: "a rejection", node: "a", failure: rejected, avoided: "a"},
+		{name: "a start error", node: "b", failure: cannotStart, avoided: "ab"},
+		{name: "a crash", node: "c", failure: exited(1, 5), avoided: "abc"},
+		{name: "the first fault of an avoided node", node: "b", failure: failedWith(eccError, 5), avoided: "acb"},
+		{name: "a preflight result", node: "d", failure: preflightExit(21, "Unknown"), avoided: "cbd"},
+		{name: "a second fault", node: "b", failure: rejected, avoided: "cd", excluded: "b"},
+		{name: "a second fault of a node that is no longer avoided", node: "a", failure: rejected, avoided: "cd", excluded: "ba"},
+		{name: "a fault that preflight found", node: "e", failure: preflightExit(21, "Node"), avoided: "cd", excluded: "bae"},
+		{name: "a lost pod", node: "f", failure: deleted(7), avoided: "cdf", excluded: "bae"},
+	} {
+		onNode := func(pod *corev1.Pod) { pod.Spec.NodeName = step.node }
+		w := newWorld(history(recovery), pod("p1", step.failure, onNode), pod("p0", lostPeer(6)), failedAt(6))
+		recovery = *w.decide(100).Recovery
+
+		var avoided, excluded string
+		for _, node := range recovery.AvoidedNodes {
+			avoided += node.Name
+		}
+		for _, node := range recovery.ExcludedNodes {
+			excluded += node.Name
+		}
+		expect(t, "avoided nodes after "+step.name, step.avoided, avoided)
+		expect(t, "excluded nodes after "+step.name, step.excluded, excluded)
+	}
+}
+
+func TestDisruptionLoop(t *testing.T) {
+	var recovery trainer.RecoveryStatus
+	for i, want := range []time.Duration{0, 10 * time.Second, 20 * time.Second, 40 * time.Second} {
+		recovery = *newWorld(history(recovery), pod("p1", evicted(69)), failedAt(69)).decide(70).Recovery
+		expect(t, fmt.Sprint("backoff after eviction ", i+1), want, recovery.NextAttemptTime.Sub(builders.Time(70)))
+	}
+	expect(t, "counted failures", 0, recovery.CountedFailures)
+}
+
+func TestJobFailureReasons(t *testing.T) {
+	because := func(reason string) option {
+		return editJob("node", func(job *batchv1.Job) { job.Status.Conditions[0].Reason = reason })
+	}
+	runCases(t, map[string]testCase{
+		"FailJob is not retried": {
+			now:  105,
+			opts: with(pod("p1", exited(42, 100)), failedAt(101), because(batchv1.JobReasonPodFailurePolicy)),
+			want: "Fail PodFailurePolicy Error/Error p1 counted",
+		},
+		"FailJob is retried if a disruption explains it": {
+			now:  105,
+			opts: with(pod("p0", evicted(99)), pod("p1", exited(42, 100)), failedAt(101), because(batchv1.JobReasonPodFailurePolicy)),
+			want: "Restart Disruption/Evicted p0",
+		},
+		"a Job's own deadline is not a disruption": {
+			now: 105,
+			opts: with(pod("p0", deleted(101)), recorded(101), removed("p0", "p1"),
+				failedAt(101), because(batchv1.JobReasonDeadlineExceeded)),
+			want: "Restart Error/DeadlineExceeded counted",
+		},
+	})
+}

@@ -1,0 +1,86 @@
+package recovery
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+// These tests check that the decision and the status agree on what is lost, succeeded and ready.
+
+// sync updates the status as the controllers do, and returns the pod summary's requeue delay. failure may be nil.
+func (w *world) sync(now int, failure *trainjob.ReasonError) time.Duration {
+	in := w.input(now)
+	pods, requeueAfter := podinfo.Summarize(w.job, w.jobSet, in.Children, in.Now)
+	w.job.Status = *trainjob.Next(w.job, trainjob.Observed{JobSet: w.jobSet, Pods: pods, Decision: Decide(in), Failure: failure}, in.Now)
+
+	return requeueAfter
+}
+
+func TestLostPod(t *testing.T) {
+	longGracePeriod := func(pod *corev1.Pod) {
+		pod.DeletionTimestamp = new(timeAt(355))
+		pod.DeletionGracePeriodSeconds = new(int64(300))
+	}
+	terminating := with(pod("p0", lostPeer(54)), jobFailing(55), pod("p1", longGracePeriod))
+	onDeadNode := slices.Concat(terminating, with(pod("p1", unreachable)))
+	runCases(t, map[string]testCase{
+		"a healthy node gets the whole grace period": {now: 160, opts: terminating, want: "None Error/PeerFailed p0", requeue: 225},
+		"a dead node has a minute to recover":        {now: 159, opts: onDeadNode, want: "None Disruption/NodeLost p1", requeue: 1},
+		"a dead node gets no grace period":           {now: 160, opts: onDeadNode, want: "Restart Disruption/NodeLost p1"},
+	})
+
+	t.Run("it holds no quota", func(t *testing.T) {
+		w := newWorld(append(onDeadNode, suspended)...)
+		w.jobSet = nil
+		w.job.Status.JobsStatus = []trainer.JobStatus{{Name: "node", Active: 1}}
+
+		expect(t, "requeue delay", 10*time.Second, w.sync(150, nil))
+		expect(t, "active Jobs while the pod terminates", 1, w.job.Status.JobsStatus[0].Active)
+
+		w.sync(160, nil)
+		expect(t, "active Jobs once it is lost", 0, w.job.Status.JobsStatus[0].Active)
+	})
+}
+
+func TestSuccessIsFinal(t *testing.T) {
+	deadline := &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded}
+	trained := pod("p0", exited(0, 100))
+	for name, tc := range map[string]struct {
+		opts    []option
+		failure *trainjob.ReasonError
+		want    trainer.TrainJobState
+	}{
+		"the other pod is still stopping":    {opts: with(trained), want: trainer.TrainJobRunning},
+		"a deadline":                         {opts: with(trained), failure: deadline, want: trainer.TrainJobComplete},
+		"a deadline without a backoffLimit":  {opts: with(trained, handsOff), failure: deadline, want: trainer.TrainJobComplete},
+		"a suspension":                       {opts: with(trained, suspended), want: trainer.TrainJobComplete},
+		"a deadline after an interruption":   {opts: with(trained, pod("p0", evicted(90))), failure: deadline, want: trainer.TrainJobFailed},
+		"a suspension after an interruption": {opts: with(trained, pod("p0", evicted(90)), suspended), want: trainer.TrainJobSuspended},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(append(tc.opts, elastic, pod("p1", deleted(101)), succeededPods("node", 1),
+				jobCondition("node", batchv1.JobSuccessCriteriaMet, 101))...)
+			w.sync(110, tc.failure)
+			expect(t, "state", tc.want, w.job.Status.State)
+		})
+	}
+}
+
+func TestInterruptedWorkerIsNotReady(t *testing.T) {
+	w := newWorld(mpi, progressDeadline, pod("p1", exited(0, 100), nodeShutdown(102)), succeededPods("node", 1))
+	builders.Jobs(builders.ReadyStatus("node"), builders.ReadyStatus("launcher"))(w.jobSet)
+
+	w.sync(200, nil)
+	expect(t, "state", trainer.TrainJobPending, w.job.Status.State)
+	expect(t, "decision before the deadline", "None Disruption/NodeShutdown p1", describe(w, w.decide(259)))
+	expect(t, "decision at the deadline", "Restart Disruption/NodeShutdown p1", describe(w, w.decide(260)))
+}
