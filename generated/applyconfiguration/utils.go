@@ -18,6 +18,10 @@ import (
 func ForKind(kind schema.GroupVersionKind) interface{} {
 	switch kind {
 	// Group=trainer.kubeflow.org, Version=v1alpha1
+	case v1alpha1.SchemeGroupVersion.WithKind("AttemptRecord"):
+		return &trainerv1alpha1.AttemptRecordApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("AvoidedNode"):
+		return &trainerv1alpha1.AvoidedNodeApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Blocker"):
 		return &trainerv1alpha1.BlockerApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ClaimTemplateStatus"):

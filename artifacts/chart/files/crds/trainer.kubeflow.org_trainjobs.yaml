@@ -3819,6 +3819,95 @@ spec:
           status:
             description: status is the observed state of the TrainJob.
             properties:
+              attempts:
+                description: |-
+                  attempts lists up to ten attempts that ended because of a failure or a disruption, oldest first. When the list is
+                  full, the oldest disruption is removed first. It is set only for a TrainJob with a backoffLimit.
+                items:
+                  description: AttemptRecord describes an attempt that ended because
+                    of a failure or a disruption.
+                  properties:
+                    attempt:
+                      description: attempt is the number of the attempt, starting
+                        at 1.
+                      format: int32
+                      maximum: 2147483647
+                      minimum: 1
+                      type: integer
+                    category:
+                      description: category classifies the root cause.
+                      enum:
+                      - Disruption
+                      - SuspectedDisruption
+                      - NodeFault
+                      - Preflight
+                      - Unschedulable
+                      - Stall
+                      - Error
+                      type: string
+                    counted:
+                      description: counted is true if the attempt counts toward backoffLimit.
+                      type: boolean
+                    endTime:
+                      description: endTime is when the controller ended the attempt.
+                      format: date-time
+                      type: string
+                    excusedError:
+                      description: excusedError describes an exception or an out-of-memory
+                        kill that was not counted, because the root cause explains
+                        it.
+                      maxLength: 1024
+                      type: string
+                    index:
+                      description: index is the index of the training pod that caused
+                        the failure, if there is one.
+                      format: int32
+                      maximum: 2147483647
+                      minimum: 0
+                      type: integer
+                    message:
+                      description: message describes the root cause in one line.
+                      maxLength: 1024
+                      type: string
+                    node:
+                      description: node is the name of the Kubernetes node of the
+                        pod that caused the failure.
+                      maxLength: 253
+                      type: string
+                    rank:
+                      description: rank is the global rank of the process that failed
+                        or hung, if it is known.
+                      format: int32
+                      maximum: 2147483647
+                      minimum: 0
+                      type: integer
+                    readyTime:
+                      description: readyTime is when the training pods became ready.
+                        It is unset if they never did.
+                      format: date-time
+                      type: string
+                    reason:
+                      description: reason is the CamelCase reason of the root cause,
+                        as in status.lastFailure.
+                      maxLength: 128
+                      type: string
+                    startTime:
+                      description: startTime is when the attempt's JobSet was created
+                        or last resumed.
+                      format: date-time
+                      type: string
+                  required:
+                  - attempt
+                  - category
+                  - counted
+                  - endTime
+                  - message
+                  - reason
+                  - startTime
+                  type: object
+                maxItems: 10
+                type: array
+                x-kubernetes-list-type: atomic
               blockedBy:
                 description: |-
                   blockedBy identifies the object that prevents the pods from starting, communicating or finishing.
@@ -3828,13 +3917,12 @@ spec:
                   kind:
                     description: |-
                       kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its pods, a PodGroup
-                      that cannot be scheduled, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
+                      that cannot be scheduled, or a Pod that cannot become ready or finish.
                     enum:
                     - JobSet
                     - Job
                     - PodGroup
                     - Pod
-                    - Service
                     type: string
                   message:
                     description: message is a human-readable description of the problem
@@ -4045,6 +4133,7 @@ spec:
                       count toward backoffLimit.
                     enum:
                     - Disruption
+                    - SuspectedDisruption
                     - NodeFault
                     - Preflight
                     - Unschedulable
@@ -4061,6 +4150,18 @@ spec:
                     format: int32
                     maximum: 2147483647
                     minimum: -2147483648
+                    type: integer
+                  exitTime:
+                    description: exitTime is when the container exited, if that was
+                      later than the failure.
+                    format: date-time
+                    type: string
+                  index:
+                    description: index is the pod's index among the training pods,
+                      or its position in the MPI hostfile. It is unset for other pods.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
                     type: integer
                   message:
                     description: |-
@@ -4081,14 +4182,7 @@ spec:
                   rank:
                     description: |-
                       rank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
-                      can run several processes. It is set only by the worker hook.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 0
-                    type: integer
-                  index:
-                    description: rank is the pod's index among the training pods,
-                      or its position in the MPI hostfile. It is unset for other pods.
+                      can run several processes. It is set if the worker hook or the container's log identifies the process.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -4104,6 +4198,11 @@ spec:
                     description: replicatedJob is the name of the pod's replicated
                       job.
                     maxLength: 253
+                    type: string
+                  stallStartTime:
+                    description: stallStartTime is when training stopped making progress,
+                      for a hang that the worker hook reported.
+                    format: date-time
                     type: string
                   time:
                     description: time is when the failure occurred.
@@ -4231,6 +4330,30 @@ spec:
                   recovery holds the number of counted failures, the time of the next attempt and the excluded nodes. It is unset
                   until the TrainJob has recovered from a failure or has started to do so.
                 properties:
+                  avoidedNodes:
+                    description: |-
+                      avoidedNodes lists the last three Kubernetes nodes on which an attempt failed, oldest first. The TrainJob's pods
+                      prefer other nodes.
+                    items:
+                      description: AvoidedNode identifies a Kubernetes node that a
+                        TrainJob prefers not to use.
+                      properties:
+                        name:
+                          description: name is the name of the node.
+                          maxLength: 253
+                          type: string
+                        reason:
+                          description: reason is the CamelCase reason of the failure
+                            on the node, such as OOMKilled.
+                          maxLength: 128
+                          type: string
+                      required:
+                      - name
+                      - reason
+                      type: object
+                    maxItems: 3
+                    type: array
+                    x-kubernetes-list-type: atomic
                   countedFailures:
                     description: countedFailures is the number of failed attempts
                       that count toward backoffLimit.
@@ -4240,10 +4363,10 @@ spec:
                     type: integer
                   excludedNodes:
                     description: excludedNodes lists the Kubernetes nodes that the
-                      TrainJob's pods avoid because of a node fault, oldest first.
+                      TrainJob's pods cannot use because of a node fault, oldest first.
                     items:
                       description: ExcludedNode identifies a Kubernetes node that
-                        a TrainJob avoids.
+                        a TrainJob does not use.
                       properties:
                         name:
                           description: name is the name of the node.
@@ -4261,6 +4384,15 @@ spec:
                     maxItems: 64
                     type: array
                     x-kubernetes-list-type: atomic
+                  faultyNodes:
+                    description: faultyNodes lists the names of the Kubernetes nodes
+                      that have had one node fault. A second fault excludes the node.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
                   nextAttemptTime:
                     description: nextAttemptTime is the earliest time at which the
                       next attempt starts. It is set only between attempts.
@@ -4274,10 +4406,116 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
+                  otherFailures:
+                    description: |-
+                      otherFailures holds the failures of the current attempt, besides lastFailure, that can still affect how it ends.
+                      Their pods may no longer exist.
+                    items:
+                      description: Failure describes what caused an attempt to fail.
+                      properties:
+                        attempt:
+                          description: attempt is the number of the attempt in which
+                            the failure occurred, starting at 1.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 1
+                          type: integer
+                        category:
+                          description: category classifies the failure. Error and
+                            Stall count toward backoffLimit.
+                          enum:
+                          - Disruption
+                          - SuspectedDisruption
+                          - NodeFault
+                          - Preflight
+                          - Unschedulable
+                          - Stall
+                          - Error
+                          type: string
+                        container:
+                          description: container is the name of the container that
+                            exited.
+                          maxLength: 63
+                          type: string
+                        exitCode:
+                          description: exitCode is the container's exit code. It is
+                            unset if the container has not exited.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: -2147483648
+                          type: integer
+                        exitTime:
+                          description: exitTime is when the container exited, if that
+                            was later than the failure.
+                          format: date-time
+                          type: string
+                        index:
+                          description: index is the pod's index among the training
+                            pods, or its position in the MPI hostfile. It is unset
+                            for other pods.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 0
+                          type: integer
+                        message:
+                          description: |-
+                            message is a human-readable description of the failure, such as the tail of the container's termination message.
+                            For a result of the worker hook, it is a summary line followed by the traceback.
+                          maxLength: 4096
+                          type: string
+                        node:
+                          description: node is the name of the Kubernetes node that
+                            the pod was scheduled to.
+                          maxLength: 253
+                          type: string
+                        pod:
+                          description: pod is the name of the pod, which may no longer
+                            exist. It is unset if the failure was not caused by a
+                            specific pod.
+                          maxLength: 253
+                          type: string
+                        rank:
+                          description: |-
+                            rank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
+                            can run several processes. It is set if the worker hook or the container's log identifies the process.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 0
+                          type: integer
+                        reason:
+                          description: |-
+                            reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
+                            OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
+                            only because it lost its connection to another rank. For a stall or a hang, it is the stall reason.
+                          maxLength: 128
+                          type: string
+                        replicatedJob:
+                          description: replicatedJob is the name of the pod's replicated
+                            job.
+                          maxLength: 253
+                          type: string
+                        stallStartTime:
+                          description: stallStartTime is when training stopped making
+                            progress, for a hang that the worker hook reported.
+                          format: date-time
+                          type: string
+                        time:
+                          description: time is when the failure occurred.
+                          format: date-time
+                          type: string
+                      required:
+                      - attempt
+                      - category
+                      - reason
+                      - time
+                      type: object
+                    maxItems: 3
+                    type: array
+                    x-kubernetes-list-type: atomic
                   podReplacedTime:
                     description: |-
-                      podReplacedTime is when a Job last replaced a failed pod with a pod that became ready. Failures before this time
-                      are not considered the cause of later failures.
+                      podReplacedTime is when a Job last replaced a failed pod with a pod that became ready, or because of a resume.
+                      Failures before this time are not considered the cause of later failures.
                     format: date-time
                     type: string
                   preflightRescheduled:
@@ -4287,7 +4525,15 @@ spec:
                   shortAttempts:
                     description: |-
                       shortAttempts is the number of attempts that have failed since an attempt last ran for ten minutes, excluding
-                      disruptions. It determines the backoff.
+                      disruptions after the first minute. It determines the backoff.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  suspectedDisruptions:
+                    description: |-
+                      suspectedDisruptions is the number of attempts that have failed with a suspected disruption. After 16, they count
+                      toward backoffLimit.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -4409,7 +4655,12 @@ spec:
                     type: string
                   pendingSeconds:
                     description: pendingSeconds is the time spent Pending, excluding
-                      stalls.
+                      restarts and stalls.
+                    format: int64
+                    type: integer
+                  restartingSeconds:
+                    description: restartingSeconds is the time spent Pending after
+                      a failure, until the TrainJob was Running again or was suspended.
                     format: int64
                     type: integer
                   runningSeconds:
@@ -4419,7 +4670,7 @@ spec:
                     type: integer
                   stalledSeconds:
                     description: stalledSeconds is the time spent stalled, as reported
-                      in status.training.stall.
+                      in status.training.stall, or in a hang that ended an attempt.
                     format: int64
                     type: integer
                   suspendedSeconds:
@@ -4493,21 +4744,6 @@ spec:
                     maximum: 2147483647
                     minimum: 1
                     type: integer
-                  progressDeadlineDetects:
-                    description: |-
-                      progressDeadlineDetects lists what progressDeadlineSeconds can detect in this attempt. Any other kind of hang does
-                      not stop the attempt. It is empty if the TrainJob has no progress deadline.
-                    items:
-                      description: StallSignal is a sign of a stall that a progress
-                        deadline can act on.
-                      enum:
-                      - UnreadyPods
-                      - HungCollectives
-                      - MissingReports
-                      type: string
-                    maxItems: 3
-                    type: array
-                    x-kubernetes-list-type: atomic
                   readyTime:
                     description: readyTime is when the training pods first became
                       ready.

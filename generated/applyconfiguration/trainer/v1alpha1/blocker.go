@@ -17,7 +17,7 @@ type BlockerApplyConfiguration struct {
 	// Kubernetes reports is used if there is one.
 	Reason *string `json:"reason,omitempty"`
 	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its pods, a PodGroup
-	// that cannot be scheduled, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
+	// that cannot be scheduled, or a Pod that cannot become ready or finish.
 	Kind *string `json:"kind,omitempty"`
 	// name is the name of the object, which is in the TrainJob's namespace.
 	Name *string `json:"name,omitempty"`

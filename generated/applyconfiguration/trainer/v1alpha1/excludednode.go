@@ -7,7 +7,7 @@ package v1alpha1
 // ExcludedNodeApplyConfiguration represents a declarative configuration of the ExcludedNode type for use
 // with apply.
 //
-// ExcludedNode identifies a Kubernetes node that a TrainJob avoids.
+// ExcludedNode identifies a Kubernetes node that a TrainJob does not use.
 type ExcludedNodeApplyConfiguration struct {
 	// name is the name of the node.
 	Name *string `json:"name,omitempty"`

@@ -25,10 +25,10 @@ type FailureApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// replicatedJob is the name of the pod's replicated job.
 	ReplicatedJob *string `json:"replicatedJob,omitempty"`
-	// rank is the pod's index among the training pods, or its position in the MPI hostfile. It is unset for other pods.
+	// index is the pod's index among the training pods, or its position in the MPI hostfile. It is unset for other pods.
 	Index *int32 `json:"index,omitempty"`
 	// rank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
-	// can run several processes. It is set only by the worker hook.
+	// can run several processes. It is set if the worker hook or the container's log identifies the process.
 	Rank *int32 `json:"rank,omitempty"`
 	// pod is the name of the pod, which may no longer exist. It is unset if the failure was not caused by a specific pod.
 	Pod *string `json:"pod,omitempty"`
@@ -42,6 +42,10 @@ type FailureApplyConfiguration struct {
 	Attempt *int32 `json:"attempt,omitempty"`
 	// time is when the failure occurred.
 	Time *v1.Time `json:"time,omitempty"`
+	// exitTime is when the container exited, if that was later than the failure.
+	ExitTime *v1.Time `json:"exitTime,omitempty"`
+	// stallStartTime is when training stopped making progress, for a hang that the worker hook reported.
+	StallStartTime *v1.Time `json:"stallStartTime,omitempty"`
 }
 
 // FailureApplyConfiguration constructs a declarative configuration of the Failure type for use with
@@ -82,9 +86,9 @@ func (b *FailureApplyConfiguration) WithReplicatedJob(value string) *FailureAppl
 	return b
 }
 
-// WithIndex sets the Rank field in the declarative configuration to the given value
+// WithIndex sets the Index field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Rank field is set to the value of the last call.
+// If called multiple times, the Index field is set to the value of the last call.
 func (b *FailureApplyConfiguration) WithIndex(value int32) *FailureApplyConfiguration {
 	b.Index = &value
 	return b
@@ -143,5 +147,21 @@ func (b *FailureApplyConfiguration) WithAttempt(value int32) *FailureApplyConfig
 // If called multiple times, the Time field is set to the value of the last call.
 func (b *FailureApplyConfiguration) WithTime(value v1.Time) *FailureApplyConfiguration {
 	b.Time = &value
+	return b
+}
+
+// WithExitTime sets the ExitTime field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ExitTime field is set to the value of the last call.
+func (b *FailureApplyConfiguration) WithExitTime(value v1.Time) *FailureApplyConfiguration {
+	b.ExitTime = &value
+	return b
+}
+
+// WithStallStartTime sets the StallStartTime field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the StallStartTime field is set to the value of the last call.
+func (b *FailureApplyConfiguration) WithStallStartTime(value v1.Time) *FailureApplyConfiguration {
+	b.StallStartTime = &value
 	return b
 }

@@ -17,19 +17,30 @@ type RecoveryStatusApplyConfiguration struct {
 	CountedFailures *int32 `json:"countedFailures,omitempty"`
 	// nextAttemptTime is the earliest time at which the next attempt starts. It is set only between attempts.
 	NextAttemptTime *v1.Time `json:"nextAttemptTime,omitempty"`
-	// excludedNodes lists the Kubernetes nodes that the TrainJob's pods avoid because of a node fault, oldest first.
+	// avoidedNodes lists the last three Kubernetes nodes on which an attempt failed, oldest first. The TrainJob's pods
+	// prefer other nodes.
+	AvoidedNodes []AvoidedNodeApplyConfiguration `json:"avoidedNodes,omitempty"`
+	// faultyNodes lists the names of the Kubernetes nodes that have had one node fault. A second fault excludes the node.
+	FaultyNodes []string `json:"faultyNodes,omitempty"`
+	// excludedNodes lists the Kubernetes nodes that the TrainJob's pods cannot use because of a node fault, oldest first.
 	ExcludedNodes []ExcludedNodeApplyConfiguration `json:"excludedNodes,omitempty"`
 	// shortAttempts is the number of attempts that have failed since an attempt last ran for ten minutes, excluding
-	// disruptions. It determines the backoff.
+	// disruptions after the first minute. It determines the backoff.
 	ShortAttempts *int32 `json:"shortAttempts,omitempty"`
 	// nodeFaults is the number of attempts that have failed with a node fault since an attempt last ran for ten minutes.
 	// After 16, node faults count toward backoffLimit.
 	NodeFaults *int32 `json:"nodeFaults,omitempty"`
+	// suspectedDisruptions is the number of attempts that have failed with a suspected disruption. After 16, they count
+	// toward backoffLimit.
+	SuspectedDisruptions *int32 `json:"suspectedDisruptions,omitempty"`
 	// preflightRescheduled is true if a preflight check has caused a restart since the training pods were last ready.
 	PreflightRescheduled *bool `json:"preflightRescheduled,omitempty"`
-	// podReplacedTime is when a Job last replaced a failed pod with a pod that became ready. Failures before this time
-	// are not considered the cause of later failures.
+	// podReplacedTime is when a Job last replaced a failed pod with a pod that became ready, or because of a resume.
+	// Failures before this time are not considered the cause of later failures.
 	PodReplacedTime *v1.Time `json:"podReplacedTime,omitempty"`
+	// otherFailures holds the failures of the current attempt, besides lastFailure, that can still affect how it ends.
+	// Their pods may no longer exist.
+	OtherFailures []FailureApplyConfiguration `json:"otherFailures,omitempty"`
 }
 
 // RecoveryStatusApplyConfiguration constructs a declarative configuration of the RecoveryStatus type for use with
@@ -51,6 +62,29 @@ func (b *RecoveryStatusApplyConfiguration) WithCountedFailures(value int32) *Rec
 // If called multiple times, the NextAttemptTime field is set to the value of the last call.
 func (b *RecoveryStatusApplyConfiguration) WithNextAttemptTime(value v1.Time) *RecoveryStatusApplyConfiguration {
 	b.NextAttemptTime = &value
+	return b
+}
+
+// WithAvoidedNodes adds the given value to the AvoidedNodes field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the AvoidedNodes field.
+func (b *RecoveryStatusApplyConfiguration) WithAvoidedNodes(values ...*AvoidedNodeApplyConfiguration) *RecoveryStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithAvoidedNodes")
+		}
+		b.AvoidedNodes = append(b.AvoidedNodes, *values[i])
+	}
+	return b
+}
+
+// WithFaultyNodes adds the given value to the FaultyNodes field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the FaultyNodes field.
+func (b *RecoveryStatusApplyConfiguration) WithFaultyNodes(values ...string) *RecoveryStatusApplyConfiguration {
+	for i := range values {
+		b.FaultyNodes = append(b.FaultyNodes, values[i])
+	}
 	return b
 }
 
@@ -83,6 +117,14 @@ func (b *RecoveryStatusApplyConfiguration) WithNodeFaults(value int32) *Recovery
 	return b
 }
 
+// WithSuspectedDisruptions sets the SuspectedDisruptions field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the SuspectedDisruptions field is set to the value of the last call.
+func (b *RecoveryStatusApplyConfiguration) WithSuspectedDisruptions(value int32) *RecoveryStatusApplyConfiguration {
+	b.SuspectedDisruptions = &value
+	return b
+}
+
 // WithPreflightRescheduled sets the PreflightRescheduled field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the PreflightRescheduled field is set to the value of the last call.
@@ -96,5 +138,18 @@ func (b *RecoveryStatusApplyConfiguration) WithPreflightRescheduled(value bool) 
 // If called multiple times, the PodReplacedTime field is set to the value of the last call.
 func (b *RecoveryStatusApplyConfiguration) WithPodReplacedTime(value v1.Time) *RecoveryStatusApplyConfiguration {
 	b.PodReplacedTime = &value
+	return b
+}
+
+// WithOtherFailures adds the given value to the OtherFailures field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the OtherFailures field.
+func (b *RecoveryStatusApplyConfiguration) WithOtherFailures(values ...*FailureApplyConfiguration) *RecoveryStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithOtherFailures")
+		}
+		b.OtherFailures = append(b.OtherFailures, *values[i])
+	}
 	return b
 }

@@ -11,17 +11,19 @@ import (
 // TimeSpentApplyConfiguration represents a declarative configuration of the TimeSpent type for use
 // with apply.
 //
-// TimeSpent records how long a TrainJob has spent in each state. The four durations add up to the time from
+// TimeSpent records how long a TrainJob has spent in each state. The durations add up to the time from
 // its creation to lastUpdateTime. Time spent in the current state since lastUpdateTime is not included.
 type TimeSpentApplyConfiguration struct {
-	// pendingSeconds is the time spent Pending, excluding stalls.
+	// pendingSeconds is the time spent Pending, excluding restarts and stalls.
 	PendingSeconds *int64 `json:"pendingSeconds,omitempty"`
 	// suspendedSeconds is the time spent Suspended, which includes waiting for admission by Kueue.
 	SuspendedSeconds *int64 `json:"suspendedSeconds,omitempty"`
 	// runningSeconds is the time spent Running, excluding stalls.
 	RunningSeconds *int64 `json:"runningSeconds,omitempty"`
-	// stalledSeconds is the time spent stalled, as reported in status.training.stall.
+	// stalledSeconds is the time spent stalled, as reported in status.training.stall, or in a hang that ended an attempt.
 	StalledSeconds *int64 `json:"stalledSeconds,omitempty"`
+	// restartingSeconds is the time spent Pending after a failure, until the TrainJob was Running again or was suspended.
+	RestartingSeconds *int64 `json:"restartingSeconds,omitempty"`
 	// lastUpdateTime is the last time the durations were updated.
 	LastUpdateTime *v1.Time `json:"lastUpdateTime,omitempty"`
 }
@@ -61,6 +63,14 @@ func (b *TimeSpentApplyConfiguration) WithRunningSeconds(value int64) *TimeSpent
 // If called multiple times, the StalledSeconds field is set to the value of the last call.
 func (b *TimeSpentApplyConfiguration) WithStalledSeconds(value int64) *TimeSpentApplyConfiguration {
 	b.StalledSeconds = &value
+	return b
+}
+
+// WithRestartingSeconds sets the RestartingSeconds field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RestartingSeconds field is set to the value of the last call.
+func (b *TimeSpentApplyConfiguration) WithRestartingSeconds(value int64) *TimeSpentApplyConfiguration {
+	b.RestartingSeconds = &value
 	return b
 }
 

@@ -40,6 +40,9 @@ type TrainJobStatusApplyConfiguration struct {
 	Training *TrainingStatusApplyConfiguration `json:"training,omitempty"`
 	// lastFailure is the root cause of the most recent failed attempt. It is retained after the pods are deleted.
 	LastFailure *FailureApplyConfiguration `json:"lastFailure,omitempty"`
+	// attempts lists up to ten attempts that ended because of a failure or a disruption, oldest first. When the list is
+	// full, the oldest disruption is removed first. It is set only for a TrainJob with a backoffLimit.
+	Attempts []AttemptRecordApplyConfiguration `json:"attempts,omitempty"`
 	// recovery holds the number of counted failures, the time of the next attempt and the excluded nodes. It is unset
 	// until the TrainJob has recovered from a failure or has started to do so.
 	Recovery *RecoveryStatusApplyConfiguration `json:"recovery,omitempty"`
@@ -168,6 +171,19 @@ func (b *TrainJobStatusApplyConfiguration) WithTraining(value *TrainingStatusApp
 // If called multiple times, the LastFailure field is set to the value of the last call.
 func (b *TrainJobStatusApplyConfiguration) WithLastFailure(value *FailureApplyConfiguration) *TrainJobStatusApplyConfiguration {
 	b.LastFailure = value
+	return b
+}
+
+// WithAttempts adds the given value to the Attempts field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Attempts field.
+func (b *TrainJobStatusApplyConfiguration) WithAttempts(values ...*AttemptRecordApplyConfiguration) *TrainJobStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithAttempts")
+		}
+		b.Attempts = append(b.Attempts, *values[i])
+	}
 	return b
 }
 
