@@ -82,7 +82,7 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		f.Delete(first)
 		f.syncAndExpectRequeue(time.Minute)
 		f.Step(time.Minute)
-		f.sync(getJob, patchJobSet)
+		f.sync(getJob, patchJobSet, writeStatus)
 		expectSuspended(f, false)
 	})
 
