@@ -77,6 +77,9 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	defer c.server.mu.Unlock()
 	a := c.attempts[types.UID(job.Labels[jobset.JobSetUIDKey])]
 	a.failing = hasCondition(job, batchv1.JobFailureTarget)
+	if !hasCondition(job, batchv1.JobSuccessCriteriaMet) && !a.isTrained() {
+		a.succeededAt = time.Time{} // The Job may replace one whose success was only an interruption.
+	}
 	if a.succeededAt.IsZero() && hasCondition(job, batchv1.JobSuccessCriteriaMet) {
 		a.succeededAt = time.Now()
 	}
@@ -178,11 +181,11 @@ func (c *checker) checkAttemptStatus(h *history, after *trainer.TrainJob) {
 
 // checkEnd checks that the controller may end an attempt of a TrainJob with a backoffLimit.
 func (c *checker) checkEnd(a *attempt, job *trainer.TrainJob) {
-	rendezvousFailed := job.Status.Elastic != nil && slices.ContainsFunc(a.faults, func(f *podFault) bool {
+	rendezvousFailed := c.elastic && slices.ContainsFunc(a.faults, func(f *podFault) bool {
 		return getIndex(f.pod) == 0 && f.kind != podStoppedReporting && f.kind != podUnready
 	})
 	// A Job does not replace a pod that exits with code 0 when it is disrupted, so elastic training can run out of pods.
-	lostRanks := job.Status.Elastic != nil && a.disruptedPodSucceeded
+	lostRanks := c.elastic && a.disruptedPodSucceeded
 	excludesNodes := job.Status.Recovery != nil && len(job.Status.Recovery.ExcludedNodes) > 0
 	switch {
 	case a.isTrained() && isPastSyncWindow(a.succeededAt):

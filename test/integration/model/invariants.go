@@ -36,9 +36,12 @@ var revisionPattern = regexp.MustCompile(`revision-\d+`)
 
 // checker checks the invariants. The server's mutex guards its fields.
 type checker struct {
+	settings
+
 	server *server
 	// count increments the coverage counter for a case.
 	count      func(string)
+	tracef     func(format string, args ...any)
 	start      time.Time
 	violations []string
 
@@ -85,10 +88,12 @@ type history struct {
 	everSuspended bool
 }
 
-func newChecker(s *server, count func(string)) *checker {
+func newChecker(s *simulation) *checker {
 	return &checker{
-		server:      s,
-		count:       count,
+		settings:    s.settings,
+		server:      s.server,
+		count:       s.count,
+		tracef:      s.tracef,
 		start:       time.Now(),
 		histories:   map[types.UID]*history{},
 		runPolicies: map[string]*trainer.RunPolicy{},
@@ -138,6 +143,7 @@ func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *ob
 		}
 		if f := c.faults[o.GetUID()]; f != nil && f.seenAt.IsZero() && f.showsDisruption(c.server.pod(o)) {
 			f.seenAt = time.Now()
+			c.tracef("%s sees fault %q in %s", actorController, f.kind, podKey(f.pod))
 		}
 	case resource == trainJobs:
 		job, h := c.server.trainJob(o), c.histories[o.GetUID()]
@@ -399,15 +405,8 @@ func (c *checker) checkJobSet(h *history, write change) {
 	before, after := c.server.jobSet(write.before), c.server.jobSet(write.after)
 	if write.verb == "delete" {
 		restarted := c.attempts[before.UID].ended && getAttemptNumber(before) <= h.job.Status.Restarts
-		// Under load, the deletion precedes the status if nothing can cancel the deadline anymore.
-		limits := getEffectiveLimits(h.job)
-		deadline := getDeadline(h.job, limits)
-		expired := limits.ActiveDeadlineFrom == trainer.DeadlineFromCreation && !deadline.IsZero() && !time.Now().Before(deadline)
-		if expired && getOutcome(h.job) == "" {
-			c.count("JobSet deleted before the status")
-		}
-		stopped := isLimitExceeded(h.job) || expired
-		if !restarted && (!stopped || terminalCondition(before) != nil) {
+		stopped := isLimitExceeded(h.job) && terminalCondition(before) == nil
+		if !restarted && !stopped {
 			c.addViolationf("unexpected deletion of %s: the TrainJob has neither restarted, nor exceeded a limit while it ran", write.key)
 		}
 		return

@@ -147,6 +147,8 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	case a.ended || (restartable && a.failing):
 		c.addViolationf("the failed attempt of TrainJob %s was not replaced", job.Name)
 		return
+	case len(a.interruptions) > 0 && !restartable && status.Reason == trainer.ReasonPodInterrupted:
+		return // An interruption overrides the success criteria.
 	case !a.succeededAt.IsZero():
 		c.addViolationf("TrainJob %s is still %s after its Job met the success criteria", job.Name, status.State)
 		return

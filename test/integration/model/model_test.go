@@ -46,7 +46,7 @@ func runSeed(t *testing.T, seed uint64) (s *simulation) {
 // requiredCases lists the cases that a long run must cover, so that every invariant is exercised.
 var requiredCases = []string{
 	"watch delayed", "watch disconnected", "watch expired", "resumed", "scaled", "scaling denied", "PodGroup deleted", "TTL expired",
-	"JobSet deleted before the status", "runPolicy deadline exceeded", "runtime, snapshot and JobSet deleted",
+	"runPolicy deadline exceeded", "runtime, snapshot and JobSet deleted",
 	"steady state: Pending", "steady state: Running",
 	podCrashed, podRejected, podEvicted, podDeleted, nodeShutDown, nodeLost, "succeeded pod is evicted",
 	"stopped: " + podStoppedReporting, "stopped: " + podUnready, "restarted by JobSet", "progress deadline exceeded",

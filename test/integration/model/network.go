@@ -142,7 +142,7 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	k, subresource := parsePath(request.URL.Path)
 	fault := n.pickFault(random, request.Method)
-	if subresource == "status" && n.sim.statusOutage && n.sim.inFaultPeriod() {
+	if subresource == "status" && n.sim.statusOutage && n.sim.elapsed() < faultPeriod {
 		fault = faultUnavailable
 	}
 	if subresource == "status" && n.sim.inOutage(outageUnavailable) {
@@ -315,6 +315,12 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 	}
 	reader, writer := io.Pipe()
 	send := func(eventType watch.EventType, o *object) {
+		for n.isStalled(resource) {
+			if !n.sleep(ctx, 100*time.Millisecond) {
+				return
+			}
+		}
+
 		// This fails only if the client has stopped the watch, in which case the request also ends.
 		if _, err := writer.Write(toJSON(map[string]any{"type": eventType, "object": o.Object})); err == nil {
 			n.sim.checker.onWatchEvent(resource, eventType, o)
@@ -355,6 +361,11 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 		}
 	}()
 	return newResponse(http.StatusOK, reader)
+}
+
+func (n *network) isStalled(resource string) bool {
+	_, stalled := n.sim.stalledWatches.Load(resource)
+	return stalled
 }
 
 // delayEvent waits until a watch event is due. It returns false if the watch ends instead.

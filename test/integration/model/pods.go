@@ -141,6 +141,9 @@ func (r *rank) run(ctx context.Context) {
 		return
 	}
 	r.updateStatus(setRunning)
+	if r.scripted {
+		return
+	}
 
 	reporter := r.newReporter()
 	finishDelay := randomDuration(r.random, 3*time.Second)
@@ -186,7 +189,7 @@ func (r *rank) injectFault(ctx context.Context, kind string, reporter *reporter)
 	r.recordFault(kind, reporter.last)
 	switch kind {
 	case podEvicted:
-		r.evict("EvictionByEvictionAPI", "Eviction API: evicting")
+		r.drain()
 		return true
 	case podDeleted:
 		r.delete(actorAdmin, r.key, deleteBackground)
@@ -257,7 +260,7 @@ func (r *rank) exit(ctx context.Context, code int32, message string) {
 	if code == 0 && !r.isDeleted() && len(r.podFaults) > 0 && oneIn(r.random, 4) {
 		if sleep(ctx, time.Second+randomDuration(r.random, time.Second)) && !r.isDeleted() {
 			r.count("succeeded pod is evicted")
-			r.evict("EvictionByEvictionAPI", "Eviction API: evicting")
+			r.drain()
 		}
 	}
 	r.confirmDeletion(ctx)
@@ -290,6 +293,9 @@ func (r *rank) evict(reason, message string) {
 	r.delete(actorAdmin, r.key, deleteBackground)
 }
 
+// drain evicts the pod through the eviction API.
+func (r *rank) drain() { r.evict("EvictionByEvictionAPI", "Eviction API: evicting") }
+
 // shutDown simulates a graceful node shutdown. The kubelet marks the pod only after its container has exited, and does not
 // delete it.
 func (r *rank) shutDown(ctx context.Context) {
@@ -315,22 +321,37 @@ func (r *rank) loseNode(ctx context.Context) {
 	if !sleep(ctx, randomDuration(r.random, 8*time.Second)) {
 		return
 	}
-	modify(r.simulation, actorNode, r.key, func(pod *corev1.Pod) {
-		setPodCondition(pod, corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse})
-	})
+	r.markNodeNotReady()
+
 	if !sleep(ctx, randomDuration(r.random, 10*time.Second)) {
 		return
 	}
+	r.expireToleration()
+
+	if oneIn(r.random, 3) && sleep(ctx, randomDuration(r.random, 45*time.Second)) {
+		r.deleteNode(ctx)
+	}
+}
+
+func (r *rank) markNodeNotReady() {
+	modify(r.simulation, actorNode, r.key, func(pod *corev1.Pod) {
+		setPodCondition(pod, corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse})
+	})
+}
+
+func (r *rank) expireToleration() {
 	if !r.isDeleted() {
 		r.evict("DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint")
 	}
-	if oneIn(r.random, 3) && sleep(ctx, randomDuration(r.random, 45*time.Second)) {
-		modify(r.simulation, actorNode, r.key, func(pod *corev1.Pod) {
-			pod.Status.Phase = corev1.PodFailed
-			setDisrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists")
-		})
-		r.confirmDeletion(ctx)
-	}
+}
+
+// deleteNode simulates the pod garbage collector after the deletion of the pod's node.
+func (r *rank) deleteNode(ctx context.Context) {
+	modify(r.simulation, actorNode, r.key, func(pod *corev1.Pod) {
+		pod.Status.Phase = corev1.PodFailed
+		setDisrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists")
+	})
+	r.confirmDeletion(ctx)
 }
 
 func (r *rank) updateStatus(mutate func(*corev1.Pod)) {

@@ -23,21 +23,27 @@ func (s *simulation) runProcesses(ctx context.Context, random *rand.Rand) {
 		if uptime := 200*time.Millisecond + randomDuration(random, 45*time.Second); s.elapsed()+uptime < faultPeriod {
 			time.AfterFunc(uptime, crash)
 		}
-		runProcess(processCtx, &network{sim: s, seed: random.Uint64(), crashed: processCtx.Done(), draws: map[string]uint64{}})
+		s.runProcess(processCtx, random)
 		crash()
 		if ctx.Err() != nil {
 			return
 		}
-		s.count("crash")
-		s.tracef("%s crashes", actorController)
-		s.checker.onCrash()
+
+		s.recordCrash()
 		sleep(ctx, randomDuration(random, pick(random, time.Second, 8*time.Second)))
 	}
 }
 
+func (s *simulation) recordCrash() {
+	s.count("crash")
+	s.tracef("%s crashes", actorController)
+	s.checker.onCrash()
+}
+
 // runProcess runs the controller binary's clients, informers, controllers and progress server until ctx is done. It omits
 // leader election and everything that needs a socket.
-func runProcess(ctx context.Context, n *network) {
+func (s *simulation) runProcess(ctx context.Context, random *rand.Rand) {
+	n := &network{sim: s, seed: random.Uint64(), crashed: ctx.Done(), draws: map[string]uint64{}}
 	o := app.NewOptions()
 	o.SnapshotSyncs, o.JobSetSyncs, o.LifecycleSyncs = workers, workers, workers
 	o.Progress.Interval = reportInterval
@@ -51,13 +57,13 @@ func runProcess(ctx context.Context, n *network) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var endpoint *app.ProgressEndpoint
-	if n.sim.reporting {
+	if s.reporting {
 		server, err := app.NewProgressServer(o, newConfig(actorProgress), informers, metrics.NewProgressServer())
 		must(err)
-		n.sim.progressServer.Store(server)
-		defer n.sim.progressServer.Store(nil)
+		s.progressServer.Store(server)
+		defer s.progressServer.Store(nil)
 		wg.Go(func() { server.Run(ctx, workers) })
-		endpoint = &app.ProgressEndpoint{URL: "https://progress", CA: staticCA{}, Transport: progressService{sim: n.sim}}
+		endpoint = &app.ProgressEndpoint{URL: "https://progress", CA: staticCA{}, Transport: progressService{sim: s}}
 	}
 	runControllers, err := app.NewControllers(config, informers, o, endpoint)
 	must(err)
@@ -65,6 +71,7 @@ func runProcess(ctx context.Context, n *network) {
 	wg.Go(func() { informers.Run(ctx) })
 	// Run the controllers even after a crash, so that their work queues shut down. They cannot send requests.
 	cache.WaitForCacheSync(ctx.Done(), informers.HasSynced)
+	s.tracef("%s starts its workers", actorController)
 	runControllers(ctx)
 }
 

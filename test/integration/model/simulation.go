@@ -47,36 +47,16 @@ const (
 
 // simulation is one run of the model: a server and all of its clients.
 type simulation struct {
+	settings
+
 	server  *server
 	checker *checker
 	start   time.Time
+	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
-	// crowded is true if there are enough TrainJobs for a backlog in the work queues.
-	crowded bool
-	// elastic is true if the runtime has an elasticPolicy.
-	elastic bool
-	// restartedBy is the controller that restarts failed TrainJobs, or "". If it is actorController, most TrainJobs have a
-	// backoffLimit. If it is actorJobSet, the runtime has a failurePolicy.
-	restartedBy string
-	// podRetries is how often a Job replaces a failed pod. replacesFailedPods is true if its podReplacementPolicy is Failed.
-	podRetries         int32
-	replacesFailedPods bool
-	// handlesSIGTERM is true if the training code exits with code 0 when it is stopped.
-	handlesSIGTERM bool
-	// podFaults lists the faults that are injected into pods during podFaultPeriod.
-	podFaults []string
-	// passiveUser is true if the user rarely interferes with the TrainJob, so that it can have several attempts.
-	passiveUser bool
-	// scalingDenied is true if JobSet's webhook denies scaling during faultPeriod.
-	scalingDenied bool
-	// statusOutage is true if all status writes fail during faultPeriod. This detects controller logic
-	// that depends on previously written status.
-	statusOutage bool
-	// reporting is true if TrainJobs have a progress deadline, and their pods report progress.
-	reporting bool
-	// outage is the period during which reports are not recorded in the TrainJob status.
-	outage outage
+	// stalledWatches contains the resources whose watches deliver no events.
+	stalledWatches sync.Map
 	// progressServer is the progress server of the current controller process, or nil if no process is running.
 	progressServer atomic.Pointer[progress.Server]
 	// ranks holds the process of each pod. The server's mutex guards it, and the state that ranks share.
@@ -88,38 +68,21 @@ type simulation struct {
 	counts map[string]int
 }
 
-// simulate runs the simulation for a seed. It must be called in a synctest bubble.
-func simulate(ctx context.Context, seed uint64) *simulation {
-	random := rand.New(rand.NewPCG(seed, 0))
+// actor is a simulated client. It runs until the context is done, or until it has nothing left to do.
+type actor func(context.Context, *rand.Rand)
+
+// newSimulation returns a simulation without actors, and the context for them. It must be called in a synctest bubble.
+func newSimulation(ctx context.Context, settings settings) (*simulation, context.Context) {
 	s := &simulation{
-		server:             newServer(),
-		start:              time.Now(),
-		crowded:            seed%16 == 0,
-		elastic:            oneIn(random, 2),
-		restartedBy:        pick(random, actorController, actorController, actorController, actorJobSet, ""),
-		podRetries:         pick[int32](random, 0, 0, 1),
-		replacesFailedPods: oneIn(random, 3),
-		handlesSIGTERM:     oneIn(random, 2),
-		passiveUser:        oneIn(random, 2),
-		ranks:              map[key]*rank{},
-		scalingDenied:      oneIn(random, 4),
-		statusOutage:       oneIn(random, 8),
-		reporting:          oneIn(random, 4),
-		counts:             map[string]int{},
+		settings: settings,
+		server:   newServer(),
+		start:    time.Now(),
+		ranks:    map[key]*rank{},
+		counts:   map[string]int{},
 	}
-	// A run has few types of faults, because the invariants are strictest for attempts that have only one type.
-	if (s.passiveUser || oneIn(random, 2)) && (!s.reporting || oneIn(random, 3)) {
-		for range 1 + random.IntN(2) {
-			s.podFaults = append(s.podFaults, pick(random, append([]string{podCrashed, podCrashed, podRejected}, disruptions...)...))
-		}
-	}
-	recovery := recoveryPeriod
-	if s.reporting {
-		recovery, s.outage = reportingRecoveryPeriod, randomOutage(random)
-		s.tracef("progress reporting outage: %+v", s.outage)
-	}
-	s.tracef("elastic=%t podRetries=%d replacesFailedPods=%t restartedBy=%q", s.elastic, s.podRetries, s.replacesFailedPods, s.restartedBy)
-	s.checker = newChecker(s.server, s.count)
+	s.tracef("%+v", settings)
+
+	s.checker = newChecker(s)
 	s.server.admit = s.admit
 	s.server.onChange = func(c change) {
 		if c.actor != actorProgress {
@@ -131,39 +94,57 @@ func simulate(ctx context.Context, seed uint64) *simulation {
 		}
 	}
 	logger := textlogger.NewLogger(textlogger.NewConfig(textlogger.Verbosity(-1), textlogger.Output(s.checker)))
-	ctx, stop := context.WithCancel(klog.NewContext(ctx, logger))
+	ctx, s.cancel = context.WithCancel(klog.NewContext(ctx, logger))
+
+	return s, ctx
+}
+
+// simulate runs the simulation for a seed. It must be called in a synctest bubble.
+func simulate(ctx context.Context, seed uint64) *simulation {
+	random := rand.New(rand.NewPCG(seed, 0))
+	s, ctx := newSimulation(ctx, randomSettings(random, seed))
+	defer s.stop()
 
 	s.applyRuntime(random)
-	actors := []func(context.Context, *rand.Rand){
-		s.runProcesses, s.runJobSetController, s.runJobController, s.runGarbageCollector, s.newUserActor("job-0"),
-	}
-	// Most runs with progress reporting have only one user. With two users, a TrainJob is usually modified before it can
-	// stall.
-	if !s.passiveUser && (!s.reporting || oneIn(random, 3)) {
-		actors = append(actors, s.newUserActor("job-0"))
-	}
-	if oneIn(random, 8) || s.crowded {
-		actors = append(actors, s.newUserActor("job-1"))
-	}
-	for i := 2; s.crowded && i < 6; i++ {
-		actors = append(actors, s.newUserActor(fmt.Sprintf("job-%d", i)))
-	}
+	users := s.newUserActors(random)
+	s.startActors(ctx, random, s.runProcesses, s.runJobSetController, s.runJobController, s.runGarbageCollector)
+	s.startActors(ctx, random, users...)
+
+	time.Sleep(faultPeriod)
+	s.checkSteadyState()
+
+	return s
+}
+
+func (s *simulation) startActors(ctx context.Context, random *rand.Rand, actors ...actor) {
 	for _, run := range actors {
 		own := forkRand(random)
 		s.wg.Go(func() { run(ctx, own) })
 	}
-	sleep(ctx, faultPeriod+recovery)
+}
+
+// checkSteadyState waits for the cluster to recover from the faults, and checks the liveness invariants.
+func (s *simulation) checkSteadyState() {
+	if s.reporting {
+		time.Sleep(reportingRecoveryPeriod)
+	} else {
+		time.Sleep(recoveryPeriod)
+	}
+
 	s.checker.checkLiveness()
-	sleep(ctx, idlePeriod)
-	stop()
+	time.Sleep(idlePeriod)
+}
+
+// stop stops the actors and waits for them.
+func (s *simulation) stop() {
+	s.cancel()
 	s.wg.Wait()
-	return s
 }
 
 func (s *simulation) elapsed() time.Duration { return time.Since(s.start) }
 
 // inFaultPeriod reports whether the simulation is in its faultPeriod.
-func (s *simulation) inFaultPeriod() bool { return s.elapsed() < faultPeriod }
+func (s *simulation) inFaultPeriod() bool { return !s.scripted && s.elapsed() < faultPeriod }
 
 func (s *simulation) count(what string) {
 	s.mu.Lock()

@@ -52,7 +52,7 @@ func (s *simulation) applyRuntime(random *rand.Rand) {
 		spec.PodGroupPolicy = &trainer.PodGroupPolicy{}
 		spec.PodGroupPolicy.Coscheduling = &trainer.CoschedulingPodGroupPolicySource{ScheduleTimeoutSeconds: new(1 + random.Int32N(100))}
 	}
-	if oneIn(random, 2) {
+	if !s.scripted && oneIn(random, 2) {
 		spec.RunPolicy = new(s.randomLimits(random))
 	}
 	if s.server.get(runtimeKey) == nil {
@@ -78,9 +78,33 @@ func (s *simulation) randomLimits(random *rand.Rand) trainer.RunPolicy {
 	return limits
 }
 
+// newUserActors returns the users of all TrainJobs.
+func (s *simulation) newUserActors(random *rand.Rand) []actor {
+	users := []actor{s.newUserActor("job-0")}
+
+	// Most runs with progress reporting have only one user. With two users, a TrainJob is usually modified before it can
+	// stall.
+	hasSecondUser := !s.passiveUser
+	if hasSecondUser && s.reporting {
+		hasSecondUser = oneIn(random, 3)
+	}
+	if hasSecondUser {
+		users = append(users, s.newUserActor("job-0"))
+	}
+
+	if oneIn(random, 8) || s.crowded {
+		users = append(users, s.newUserActor("job-1"))
+	}
+	for i := 2; s.crowded && i < 6; i++ {
+		users = append(users, s.newUserActor(fmt.Sprintf("job-%d", i)))
+	}
+
+	return users
+}
+
 // newUserActor returns an actor that creates a TrainJob and then performs user, administrator and Kueue
 // actions on it.
-func (s *simulation) newUserActor(name string) func(context.Context, *rand.Rand) {
+func (s *simulation) newUserActor(name string) actor {
 	return func(ctx context.Context, random *rand.Rand) {
 		t := target{
 			job:      key{resource: trainJobs, name: name},

@@ -1,0 +1,150 @@
+package model
+
+import (
+	"testing"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/harness"
+)
+
+// Random runs have found these sequences of events. Any change shifts the events of a seed, so each has a script.
+
+var (
+	// A Job with podReplacementPolicy: Failed counts a deleted pod as succeeded if it exits with code 0.
+	waitingJob        = settings{restartedBy: actorController, replacesFailedPods: true}
+	waitingElasticJob = settings{restartedBy: actorController, replacesFailedPods: true, elastic: true}
+
+	restartedOnce   = result{state: trainer.TrainJobRunning, reason: trainer.ReasonPodsReady, restarts: 1}
+	completed       = result{state: trainer.TrainJobComplete, reason: "AllJobsCompleted"}
+	waitsForLostPod = result{state: trainer.TrainJobPending, reason: trainer.ReasonPodStuckTerminating}
+)
+
+func TestInterruptionSeenBeforeCachesSync(t *testing.T) {
+	for _, slowest := range []string{configMaps, jobSets, trainJobs} {
+		t.Run(slowest+" sync last", func(t *testing.T) {
+			runScript(t, waitingElasticJob, restartedOnce, func(s *script) {
+				s.startTrainJob(1)
+				s.crashController()
+				pod := s.pod(0)
+				s.disrupt(pod, podDeleted)
+
+				resume := s.stallWatch(slowest)
+				s.startController()
+				s.settle()
+				s.exit(pod, 0)
+				resume()
+			})
+		})
+	}
+}
+
+func TestInterruptionSeenBeforeOwnerIsCached(t *testing.T) {
+	for _, owner := range []string{jobSets, jobs} {
+		t.Run("the watch of "+owner+" lags", func(t *testing.T) {
+			runScript(t, waitingJob, restartedOnce, func(s *script) {
+				resume := s.stallWatch(owner)
+				s.startTrainJob(1)
+
+				pod := s.pod(0)
+				s.disrupt(pod, podEvicted)
+				s.exit(pod, 0)
+				resume()
+			})
+		})
+	}
+}
+
+// The Job counts a succeeded pod that no longer exists. That pod is not the one on the deleted node.
+func TestDrainedSuccessIsNotAttributedToLostPod(t *testing.T) {
+	settings := waitingJob
+	settings.podRetries = 1
+
+	runScript(t, settings, completed, func(s *script) {
+		s.startTrainJob(2)
+		lost := s.pod(0)
+		s.loseNode(lost)
+
+		finished := s.pod(1)
+		s.exit(finished, 0)
+		finished.drain()
+		s.settle()
+
+		lost.deleteNode(s.ctx)
+		s.settle()
+		s.exit(s.pod(0), 0)
+	})
+}
+
+// The replacement settles the loss of its predecessor, although another lost pod has no replacement yet.
+func TestDrainedReplacementIsNotAttributedToLostPod(t *testing.T) {
+	settings := waitingJob
+	settings.podRetries = 1
+
+	runScript(t, settings, waitsForLostPod, func(s *script) {
+		s.startTrainJob(2)
+		replaced := s.pod(1)
+		s.loseNode(replaced)
+		s.loseNode(s.pod(0))
+		replaced.deleteNode(s.ctx)
+		s.settle()
+
+		replacement := s.pod(1)
+		s.exit(replacement, 0)
+		replacement.drain()
+	})
+}
+
+func TestResumeDoesNotRepeatSucceededTraining(t *testing.T) {
+	runScript(t, waitingElasticJob, completed, func(s *script) {
+		s.startTrainJob(2)
+		s.loseNode(s.pod(1))
+		s.exit(s.pod(0), 0)
+
+		s.patch(actorUser, scriptedJob, harness.SuspendPatch)
+		s.settle()
+		s.patch(actorUser, scriptedJob, harness.ResumePatch)
+	})
+}
+
+// The loss of index 0 ends the attempt of an elastic TrainJob, even if status.elastic has never been written.
+func TestRendezvousHostLostBeforeFirstStatus(t *testing.T) {
+	settings := waitingElasticJob
+	settings.statusOutage = true
+
+	runScript(t, settings, restartedOnce, func(s *script) {
+		s.startTrainJob(1)
+		s.loseNode(s.pod(0))
+	})
+}
+
+// Without a backoffLimit, the controller neither completes nor restarts such a TrainJob. It reports the interruption.
+func TestInterruptedJobWaitsForLostPod(t *testing.T) {
+	want := result{state: trainer.TrainJobPending, reason: trainer.ReasonPodInterrupted}
+
+	runScript(t, settings{elastic: true, handlesSIGTERM: true}, want, func(s *script) {
+		s.startTrainJob(2)
+		peer := s.pod(1)
+		s.disrupt(s.pod(0), nodeShutDown)
+		s.loseNode(peer)
+	})
+}
+
+// The controller never sees the interrupted pod, so the Job's success stands, as it does without the suspension.
+func TestUnobservedInterruptionBeforeResume(t *testing.T) {
+	runScript(t, waitingElasticJob, completed, func(s *script) {
+		s.startTrainJob(2)
+		s.crashController()
+
+		host := s.pod(0)
+		peer := s.pod(1)
+		s.disrupt(host, podDeleted)
+		s.exit(host, 0)
+		s.loseNode(peer)
+
+		s.patch(actorKueue, scriptedJob, harness.SuspendPatch)
+		s.patch(actorKueue, key{resource: jobSets, name: scriptedJob.name}, harness.SuspendPatch)
+		s.settle()
+		s.patch(actorKueue, scriptedJob, harness.ResumePatch)
+		s.startController()
+	})
+}

@@ -1,0 +1,148 @@
+package model
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/builders"
+	"github.com/trainjob/controller/test/util/harness"
+)
+
+// reactionTime is long enough for every simulated client to react to a change, and to the other clients' reactions.
+const reactionTime = 6 * time.Second
+
+var scriptedJob = key{resource: trainJobs, name: "job-0"}
+
+// script drives a simulation through a fixed sequence of events. All invariants apply, as in a random run.
+type script struct {
+	*simulation
+	t      *testing.T
+	ctx    context.Context
+	random *rand.Rand
+	// crashController stops the current controller process.
+	crashController func()
+}
+
+// runScript runs the events with a running controller, and compares the steady state with want. A long run repeats this with
+// other latencies, which must not affect the result.
+func runScript(t *testing.T, settings settings, want result, events func(*script)) {
+	t.Helper()
+	settings.scripted = true
+
+	first := harness.Seed(t)
+	for i := range harness.ShortOrLong[uint64](1, 20) {
+		synctest.Test(t, func(t *testing.T) {
+			s := &script{t: t, random: rand.New(rand.NewPCG(first+i, 0))}
+			s.simulation, s.ctx = newSimulation(t.Context(), settings)
+			defer s.report()
+			defer s.stop()
+
+			s.applyRuntime(s.random)
+			s.startActors(s.ctx, s.random, s.runJobSetController, s.runJobController, s.runGarbageCollector)
+			s.startController()
+			time.Sleep(time.Second)
+
+			events(s)
+			s.checkSteadyState()
+
+			if got := s.result(); got != want {
+				t.Errorf("Got %+v, want %+v", got, want)
+			}
+		})
+	}
+}
+
+// result summarizes the status of the TrainJob.
+type result struct {
+	state    trainer.TrainJobState
+	reason   string
+	restarts int32
+	counted  int32
+}
+
+func (s *script) result() result {
+	job := s.server.trainJob(s.server.get(scriptedJob))
+	return result{state: job.Status.State, reason: job.Status.Reason, restarts: job.Status.Restarts, counted: getCountedFailures(job)}
+}
+
+func (s *script) report() {
+	for _, violation := range s.checker.violations {
+		s.t.Error(violation)
+	}
+	if s.t.Failed() {
+		s.t.Logf("trace:\n%s", strings.Join(s.trace, "\n"))
+	}
+}
+
+func (s *script) startController() {
+	ctx, cancel := context.WithCancel(s.ctx)
+	s.startActors(ctx, s.random, s.runProcess)
+	s.crashController = func() {
+		cancel()
+		synctest.Wait()
+		s.recordCrash()
+	}
+}
+
+// stallWatch delays the watch events of a resource, including the initial ones, until resume is called.
+func (s *script) stallWatch(resource string) (resume func()) {
+	s.stalledWatches.Store(resource, true)
+	return func() { s.stalledWatches.Delete(resource) }
+}
+
+// startTrainJob creates the TrainJob and waits for its pods. If the controller restarts it, its backoffLimit is 0.
+func (s *script) startTrainJob(nodes int32) {
+	job := builders.TrainJob(scriptedJob.name,
+		builders.Runtime(trainer.TrainingRuntimeKind, runtimeKey.name),
+		builders.Suspend(false),
+		builders.Trainer(trainer.Trainer{NumNodes: &nodes}))
+	if s.restartedBy == actorController {
+		job.Spec.BackoffLimit = new(int32(0))
+	}
+
+	s.create(actorUser, scriptedJob, job)
+	s.settle()
+}
+
+func (s *script) settle() { time.Sleep(reactionTime) }
+
+// pod returns the ready pod with an index.
+func (s *script) pod(index int) *rank {
+	s.t.Helper()
+	s.server.mu.Lock()
+	defer s.server.mu.Unlock()
+
+	for _, o := range s.server.listLocked(pods) {
+		if pod := s.server.pod(o); getIndex(pod) == index && isReady(pod) {
+			return s.ranks[podKey(pod)]
+		}
+	}
+	s.t.Fatalf("No pod with index %d is ready", index)
+
+	return nil
+}
+
+// disrupt evicts or deletes a pod, or shuts down its node.
+func (s *script) disrupt(pod *rank, kind string) {
+	pod.injectFault(s.ctx, kind, pod.newReporter())
+	s.settle()
+}
+
+// exit stops a pod's container.
+func (s *script) exit(pod *rank, code int32) {
+	pod.exit(s.ctx, code, "")
+	s.settle()
+}
+
+// loseNode disconnects a pod's node for good, which leaves the pod terminating.
+func (s *script) loseNode(pod *rank) {
+	pod.recordFault(nodeLost, time.Now())
+	pod.markNodeNotReady()
+	pod.expireToleration()
+	s.settle()
+}
