@@ -49,10 +49,15 @@ func CurrentFailure(status *trainer.TrainJobStatus, js *jobset.JobSet) *trainer.
 // IsFailureOutdated reports whether the failed pod has been replaced without a restart: because the JobSet was recreated
 // or resumed, or by its Job.
 func IsFailureOutdated(f *trainer.Failure, status *trainer.TrainJobStatus, js *jobset.JobSet) bool {
-	if status.Recovery != nil && f.Time.Before(status.Recovery.PodReplacedTime) {
+	if f.Time.Before(&js.CreationTimestamp) {
 		return true
 	}
-	return f.Time.Before(&js.CreationTimestamp)
+	if status.Recovery == nil || !f.Time.Before(status.Recovery.PodReplacedTime) {
+		return false
+	}
+
+	// A pod can still lack a replacement when one that failed later has one.
+	return !slices.ContainsFunc(status.Recovery.OtherFailures, func(other trainer.Failure) bool { return other.Pod == f.Pod })
 }
 
 // IsOwnError reports whether a failure originated in its own container: an OOM kill, or an error that the worker hook has

@@ -28,7 +28,8 @@ func JobSetFinishedCondition(js *jobset.JobSet) *metav1.Condition {
 
 	for i := range js.Status.Conditions {
 		c := &js.Status.Conditions[i]
-		if c.Status == metav1.ConditionTrue && (c.Type == string(jobset.JobSetCompleted) || c.Type == string(jobset.JobSetFailed)) {
+		terminal := c.Type == string(jobset.JobSetCompleted) || c.Type == string(jobset.JobSetFailed)
+		if terminal && c.Status == metav1.ConditionTrue {
 			return c
 		}
 	}

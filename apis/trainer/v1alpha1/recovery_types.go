@@ -81,7 +81,7 @@ type RecoveryStatus struct {
 	// otherFailures holds the failures of the current attempt, besides lastFailure, that can still affect how it ends.
 	// Their pods may no longer exist.
 	// +listType=atomic
-	// +kubebuilder:validation:MaxItems=3
+	// +kubebuilder:validation:MaxItems=8
 	// +optional
 	OtherFailures []Failure `json:"otherFailures,omitempty"`
 }

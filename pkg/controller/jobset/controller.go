@@ -33,6 +33,7 @@ type Controller struct {
 	progress       *ProgressServer
 	snapshotErrors *controller.SnapshotErrors
 	state          controller.Store[jobState]
+	earlyFailures  *earlyFailures
 }
 
 // jobState is the controller's in-memory state for a TrainJob.
@@ -81,6 +82,7 @@ func NewController(config controller.Config, snapshotErrors *controller.Snapshot
 	c.queue = controller.NewQueue(metrics.QueueJobSet, &c.Config, c.syncHandler)
 	c.gangs = gang.NewManager(&c.Config, c.queue.Add)
 	snapshotErrors.OnChange = c.queue.Add
+	c.earlyFailures = watchEarlyFailures(config.Informers.Pods, config.Clock)
 	return c
 }
 
@@ -95,6 +97,7 @@ func (c *Controller) Run(ctx context.Context, workers int) {
 		UpdateFunc: c.updatePod,
 		DeleteFunc: c.deletePod,
 	})
+	c.retainEarlyFailures()
 	for _, events := range c.Informers.Events {
 		informers.OnChange(ctx, events, c.handleEvent)
 	}

@@ -87,7 +87,8 @@ func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 			return
 		}
 		// A container that never ran has no finish time.
-		if exit == nil || !t.FinishedAt.IsZero() && t.FinishedAt.Before(&exit.FinishedAt) {
+		earlier := exit != nil && !t.FinishedAt.IsZero() && t.FinishedAt.Before(&exit.FinishedAt)
+		if exit == nil || earlier {
 			container = s.Name
 			exit = t
 		}

@@ -11,16 +11,34 @@ type hint struct {
 // schedulingHints follows the order of the scheduler's filter plugins, in reverse. If nodes were rejected for
 // different reasons, the last filter is the most relevant, because the nodes it rejected passed all earlier filters.
 var schedulingHints = []hint{
-	{regexp.MustCompile(`persistentvolumeclaim "[^"]*" not found`), "Create the PersistentVolumeClaim, or fix its name and recreate the TrainJob."},
-	{regexp.MustCompile(`(?i)persistent ?volume|volume node affinity|volume zone`), "Check the pod's PersistentVolumeClaims and their events."},
-	{regexp.MustCompile(`Insufficient |Too many pods`), "Free up or add matching nodes, or recreate the TrainJob with smaller requests."},
-	{regexp.MustCompile(`node affinity/selector|untolerated taint`), "Check the pod's node selector, affinity and tolerations."},
+	{
+		cause: regexp.MustCompile(`persistentvolumeclaim "[^"]*" not found`),
+		text:  "Create the PersistentVolumeClaim, or fix its name and recreate the TrainJob.",
+	},
+	{
+		cause: regexp.MustCompile(`(?i)persistent ?volume|volume node affinity|volume zone`),
+		text:  "Check the pod's PersistentVolumeClaims and their events.",
+	},
+	{
+		cause: regexp.MustCompile(`Insufficient |Too many pods`),
+		text:  "Free up or add matching nodes, or recreate the TrainJob with smaller requests.",
+	},
+	{
+		cause: regexp.MustCompile(`node affinity/selector|untolerated taint`),
+		text:  "Check the pod's node selector, affinity and tolerations.",
+	},
 }
 
 // referenceHints contains hints for the ConfigMaps and Secrets that a container or volume refers to.
 var referenceHints = []hint{
-	{regexp.MustCompile(`(?i)(secret|configmap).* not found$`), "Create the missing object, or fix the reference and recreate the TrainJob."},
-	{regexp.MustCompile(`couldn't find key|non-existent \w+ key`), "Add the missing key, or fix the reference and recreate the TrainJob."},
+	{
+		cause: regexp.MustCompile(`(?i)(secret|configmap).* not found$`),
+		text:  "Create the missing object, or fix the reference and recreate the TrainJob.",
+	},
+	{
+		cause: regexp.MustCompile(`couldn't find key|non-existent \w+ key`),
+		text:  "Add the missing key, or fix the reference and recreate the TrainJob.",
+	},
 }
 
 // findHint returns the first hint that matches the message, or "" if none matches.

@@ -212,7 +212,9 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 // compareSeverity orders pods by their preflight result, most severe first. It breaks ties by choosing the earliest
 // failure that was not propagated from a peer, so that the message is stable.
 func compareSeverity(a, b *Pod) int {
-	switch x, y := a.Preflight, b.Preflight; {
+	x := a.Preflight
+	y := b.Preflight
+	switch {
 	case x.Outcome.WorseThan(y.Outcome):
 		return -1
 	case y.Outcome.WorseThan(x.Outcome), x.PeerFailed && !y.PeerFailed:

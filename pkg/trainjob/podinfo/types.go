@@ -22,6 +22,9 @@ import (
 // maxName limits the names and references whose length the API server does not validate.
 const maxName = 253
 
+// maxCompletedIndexes limits the length of Job.CompletedIndexes in bytes.
+const maxCompletedIndexes = 1024
+
 // Identity is the metadata of a cached object. It is less than half the size of a
 // metav1.ObjectMeta, which reduces memory usage significantly at 100,000 pods.
 type Identity struct {
@@ -197,6 +200,10 @@ type Job struct {
 	PodGroup string
 	// Succeeded is the number of pods that have succeeded.
 	Succeeded int32
+	// CompletedIndexes is status.completedIndexes for a training Job, whose completion index 0 is the pod with FirstIndex.
+	// Both are unset until a pod has succeeded.
+	CompletedIndexes string
+	FirstIndex       int32
 	// TemplateGeneration is the pod template's trainer.AnnotationTemplateGeneration.
 	TemplateGeneration string
 }
@@ -247,6 +254,13 @@ func FromJob(job *batchv1.Job) *Job {
 
 	if uncounted := job.Status.UncountedTerminatedPods; uncounted != nil {
 		info.Succeeded += int32(len(uncounted.Succeeded))
+	}
+
+	if completed := job.Status.CompletedIndexes; completed != "" && len(completed) <= maxCompletedIndexes {
+		if first := firstIndex(job); first >= 0 {
+			info.CompletedIndexes = completed
+			info.FirstIndex = first
+		}
 	}
 
 	wanted := ptr.Deref(job.Spec.Parallelism, 1)
@@ -368,7 +382,8 @@ func EventTime(e *corev1.Event) metav1.Time {
 // JobFinishedCondition returns the Complete or Failed condition of a Job, or nil if it has not finished.
 func JobFinishedCondition(job *batchv1.Job) *batchv1.JobCondition {
 	for i, c := range job.Status.Conditions {
-		if c.Status == corev1.ConditionTrue && (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) {
+		terminal := c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed
+		if terminal && c.Status == corev1.ConditionTrue {
 			return &job.Status.Conditions[i]
 		}
 	}

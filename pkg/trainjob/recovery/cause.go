@@ -229,5 +229,10 @@ func isOtherError(f *trainer.Failure) bool { return !isEvent(f) && !isPeerError(
 
 func isPeerError(f *trainer.Failure) bool { return f.Reason == trainer.FailurePeerFailed }
 
+// wasStopped reports whether a pod was disrupted, or exited with code 0 when the kubelet evicted it.
+func wasStopped(f *trainer.Failure) bool { return isDisruption(f) || exitedWithZero(f) }
+
+func exitedWithZero(f *trainer.Failure) bool { return f.ExitCode != nil && *f.ExitCode == 0 }
+
 // exitTime returns when the container of a failure exited or, if that is unknown, the time of the failure.
 func exitTime(f *trainer.Failure) time.Time { return ptr.Deref(f.ExitTime, f.Time).Time }

@@ -104,6 +104,18 @@ func TestOwnErrors(t *testing.T) {
 				pod("p2", evicted(900)), recorded(900), removed("p2"), pod("p0", raised(910, 910))),
 			want: "Restart Disruption/Evicted p1", excused: "p0",
 		},
+		"elastic: a disruption is not forgotten with a later one whose pod has been replaced": {
+			now: 150,
+			opts: with(elastic, parallelism(3), pod("p1", evicted(100)), pod("p2", evicted(110)), recorded(110), removed("p1", "p2"),
+				pod("p2b"), recorded(120), recorded(130), pod("p0", raised(150, 150))),
+			want: "Restart Disruption/Evicted p1",
+		},
+		"elastic: it is forgotten once its own pod has been replaced": {
+			now: 150,
+			opts: with(elastic, parallelism(3), pod("p1", evicted(100)), pod("p2", evicted(110)), recorded(110), removed("p1", "p2"),
+				pod("p2b"), recorded(120), pod("p1b"), recorded(130), removed("p1b"), pod("p0", raised(150, 150))),
+			want: exception,
+		},
 		"elastic: an eviction is not counted because of an exception that training survived": {
 			now:  900,
 			opts: with(elastic, pod("p1", raised(100, 100)), recorded(100), pod("p0", evicted(900))),

@@ -45,9 +45,7 @@ func (a *attempt) decide() trainjob.Decision {
 	}
 
 	soFar := a.diagnose(a.failures)
-	if a.restartable {
-		a.recordOtherFailures(soFar.cause)
-	}
+	a.recordOtherFailures(soFar.cause)
 	decision := trainjob.Decision{LastFailure: soFar.cause, ExcusedError: soFar.excused, Recovery: a.status.Recovery}
 
 	end := interrupted

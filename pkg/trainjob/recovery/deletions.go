@@ -7,7 +7,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -72,7 +71,7 @@ func (a *attempt) deletionsByFailedJobs(failed []*podinfo.Pod) func(*trainer.Fai
 
 		if job == nil {
 			// The Job may tolerate the other failure, and then such a deletion decides the result.
-			decisive := a.isRendezvousHost(f) || ptr.Deref(f.ExitCode, 1) == 0
+			decisive := a.isRendezvousHost(f) || exitedWithZero(f)
 			return followsTrigger && !decisive
 		}
 

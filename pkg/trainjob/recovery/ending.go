@@ -110,7 +110,7 @@ func (a *attempt) interruptedPodCountedAsSucceeded() *ending {
 		// A Job also counts succeeded pods that have been removed since.
 		pod := a.findPod(f.Pod)
 		stillTerminating := pod != nil && !pod.Terminated
-		if excess[f.ReplicatedJob] > 0 && !stillTerminating {
+		if excess[f.ReplicatedJob] > 0 && !stillTerminating && a.mayBeCountedAsSucceeded(f) {
 			return &ending{
 				reason: trainer.ReasonPodInterrupted,
 				pod:    f.Pod,
@@ -121,6 +121,13 @@ func (a *attempt) interruptedPodCountedAsSucceeded() *ending {
 	}
 
 	return nil
+}
+
+// mayBeCountedAsSucceeded reports whether the failed pod's index is among those that its Job has completed, or may be.
+func (a *attempt) mayBeCountedAsSucceeded(f *trainer.Failure) bool {
+	return f.Index == nil || slices.ContainsFunc(a.jobs, func(job *podinfo.Job) bool {
+		return job.ReplicatedJob == f.ReplicatedJob && job.MayHaveCompleted(*f.Index)
+	})
 }
 
 // failingJobWaitsOnlyForLostPods matches if a Job cannot reach its Failed condition, because pods that will never terminate
@@ -300,15 +307,17 @@ func (a *attempt) unreachableNode() *ending {
 // lostPodNotReplaced matches if a Job waits for a lost pod to terminate before it replaces that pod. This does not end the
 // attempt, because the runtime has asked to wait.
 func (a *attempt) lostPodNotReplaced() *ending {
-	waiting := sets.New[podinfo.Member]()
+	waiting := map[podinfo.Member]*podinfo.Job{}
 	for _, job := range a.jobs {
 		if job.WaitsForTermination {
-			waiting.Insert(job.Member)
+			waiting[job.Member] = job
 		}
 	}
 
 	for _, pod := range a.pods {
-		if waiting.Has(pod.Member) && a.isLost(pod) {
+		job := waiting[pod.Member]
+		awaited := job != nil && !pod.CreationTimestamp.Before(&job.CreationTimestamp) // A resume can recreate the Job.
+		if awaited && a.isLost(pod) {
 			return &ending{
 				reason: trainer.ReasonPodStuckTerminating,
 				pod:    pod.Name,

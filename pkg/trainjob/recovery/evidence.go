@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -66,26 +67,54 @@ func (a *attempt) recordedFailures() []*trainer.Failure {
 	return failures
 }
 
-// recordOtherFailures keeps the failures in the status that are not the root cause, but can still change the decision.
+// recordOtherFailures keeps the failures in the status that can still change the decision, because their pods may disappear.
+// cause is the new status.lastFailure, or nil.
 func (a *attempt) recordOtherFailures(cause *trainer.Failure) {
 	failures := a.currentFailures()
-	candidates := []*trainer.Failure{first(failures, trainjob.IsOwnError), first(failures, a.isInterruption)}
-	if disruptions := filter(failures, isDisruption); a.status.Elastic != nil && len(disruptions) > 0 {
-		latest := slices.MaxFunc(disruptions, compareTimes)
-		candidates = append(candidates, latest)
+	ownError := first(failures, trainjob.IsOwnError)
+	disruption := first(failures, isDisruption)
+	replacedBefore := ptr.Deref(a.status.Recovery, trainer.RecoveryStatus{}).PodReplacedTime
+
+	a.setOtherFailures(filter(failures, func(f *trainer.Failure) bool {
+		switch {
+		case f.Time.Before(replacedBefore):
+			return true // Only this list shows that the pod has not been replaced.
+		case !a.restartable || isSameFailure(f, cause):
+			return false
+		case f == ownError, f == disruption:
+			return true
+		case a.firstFailedJob != nil:
+			return false // The attempt is ending, so one disruption explains as much as several.
+		}
+
+		return wasStopped(f)
+	}))
+}
+
+// maxOtherFailures is the API's limit for status.recovery.otherFailures.
+const maxOtherFailures = 8
+
+// setOtherFailures sets status.recovery.otherFailures to one version of each failure. If there are too many, it prefers
+// errors, and then the pods that a Job may count as succeeded.
+func (a *attempt) setOtherFailures(failures []*trainer.Failure) {
+	if len(failures) == 0 && a.status.Recovery == nil {
+		return
 	}
 
+	slices.SortStableFunc(failures, func(x, y *trainer.Failure) int {
+		return cmp.Or(trueFirst(!isEvent(x), !isEvent(y)), trueFirst(exitedWithZero(x), exitedWithZero(y)), a.compareFailures(x, y))
+	})
+
 	var others []trainer.Failure
-	for _, f := range slices.Compact(candidates) {
-		if f != nil && !isSameFailure(f, cause) {
+	for _, f := range failures {
+		known := slices.ContainsFunc(others, func(other trainer.Failure) bool { return isSameFailure(f, &other) })
+		if !known && len(others) < maxOtherFailures {
 			others = append(others, *f)
 		}
 	}
 
-	if len(others) > 0 || a.status.Recovery != nil {
-		a.status.Recovery = a.recoveryStatus()
-		a.status.Recovery.OtherFailures = others
-	}
+	a.status.Recovery = a.recoveryStatus()
+	a.status.Recovery.OtherFailures = others
 }
 
 // currentFailures omits the failures of the attempts that JobSet has restarted.

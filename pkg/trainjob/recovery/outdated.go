@@ -34,7 +34,7 @@ func (a *attempt) cannotBeReplaced(f *trainer.Failure) bool {
 		return false
 	}
 
-	return ptr.Deref(f.ExitCode, 1) == 0 || pod.Lingering != nil
+	return exitedWithZero(f) || pod.Lingering != nil
 }
 
 // findResumeTime returns when a resume replaced the pods, or zero. Only the Jobs show that: a brief suspension may not reach
@@ -81,14 +81,14 @@ func (a *attempt) forgetReplacedPods(failures []*trainer.Failure) {
 	}
 
 	isReplaced := a.replacements()
-	if slices.ContainsFunc(failures, func(f *trainer.Failure) bool { return a.isInterruption(f) && !isReplaced(f) }) {
-		return // The Job may still count this pod as succeeded, so it must not be forgotten along with a later failure.
+	replaced := filter(failures, isReplaced)
+	if len(replaced) == 0 {
+		return
 	}
 
-	if replaced := filter(failures, isReplaced); len(replaced) > 0 {
-		latest := slices.MaxFunc(replaced, compareTimes)
-		a.forgetFailuresBefore(latest.Time.Add(time.Second))
-	}
+	// The errors of the other pods are consequences of the same incident, but a stopped pod needs a replacement of its own.
+	a.forgetFailuresBefore(slices.MaxFunc(replaced, compareTimes).Time.Add(time.Second))
+	a.setOtherFailures(filter(failures, func(f *trainer.Failure) bool { return wasStopped(f) && !isReplaced(f) }))
 }
 
 // replacements returns a function that reports whether a failed pod has a replacement that is ready or has succeeded.

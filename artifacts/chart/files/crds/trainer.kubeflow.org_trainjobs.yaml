@@ -4509,7 +4509,7 @@ spec:
                       - reason
                       - time
                       type: object
-                    maxItems: 3
+                    maxItems: 8
                     type: array
                     x-kubernetes-list-type: atomic
                   podReplacedTime:
