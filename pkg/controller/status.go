@@ -98,7 +98,7 @@ func (c *Config) recordNodes(job *trainer.TrainJob, next *trainer.TrainJobStatus
 
 	for _, fault := range decision.NodeFaults {
 		c.Metrics.NodeFault(fault.Node)
-		if slices.Contains(after.FaultyNodes, fault.Node) {
+		if !slices.Contains(after.ExcludedNodes, trainer.ExcludedNode{Name: fault.Node, Reason: fault.Reason}) {
 			c.Eventf(job, corev1.EventTypeWarning, EventNodeAvoided,
 				"Node %q has a fault (%s), so this TrainJob prefers other nodes", fault.Node, fault.Reason)
 		} else {

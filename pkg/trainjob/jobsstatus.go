@@ -63,7 +63,11 @@ func isAheadOfJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
 		return false
 	}
 
-	return JobSetActive(js) && len(job.Status.JobsStatus) > 0 && !HasActiveJobs(&job.Status)
+	if !JobSetActive(js) || len(job.Status.JobsStatus) == 0 || HasActiveJobs(&job.Status) {
+		return false
+	}
+
+	return slices.ContainsFunc(js.Status.ReplicatedJobsStatus, func(s jobset.ReplicatedJobStatus) bool { return s.Active > 0 })
 }
 
 // HasActiveJobs reports whether status.jobsStatus counts an active Job.
