@@ -85,7 +85,7 @@ pods. To preserve progress, the training code must save and load checkpoints.`,
 
   # Suspend all TrainJobs with the label project=nlp
   kubectl trainjob suspend $(kubectl get trainjobs -l project=nlp -o name)`,
-	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, true) })
+	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, operationSuspended) })
 }
 
 func newResumeCommand(parent *options) *cobra.Command {
@@ -98,16 +98,22 @@ func newResumeCommand(parent *options) *cobra.Command {
 If Kueue manages a TrainJob, it may suspend the TrainJob again.`,
 		Example: `  # Resume the TrainJob bert
   kubectl trainjob resume bert`,
-	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, false) })
+	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, operationResumed) })
 }
 
-func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name string, suspend bool) error {
+// The operations of setSuspend, as they are printed.
+const (
+	operationSuspended = "suspended"
+	operationResumed   = "resumed"
+)
+
+func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name, operation string) error {
 	job, err := c.get(ctx, name)
 	if err != nil {
 		return err
 	}
 
-	operation := map[bool]string{true: "suspended", false: "resumed"}[suspend]
+	suspend := operation == operationSuspended
 	switch {
 	case trainjob.IsFinished(job):
 		return fmt.Errorf(`TrainJob %s/%s is %s and cannot be %s: use "kubectl trainjob rerun -n %[1]s %[2]s" to run it again`,

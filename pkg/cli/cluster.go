@@ -54,13 +54,20 @@ func (o *options) connect() (*cluster, error) {
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
 
 	c := &cluster{config: config}
-	var errs [4]error
-	c.namespace, _, errs[0] = o.config.ToRawKubeConfigLoader().Namespace()
-	c.trainer, errs[1] = trainerclient.NewForConfig(config)
-	c.core, errs[2] = kubernetes.NewForConfig(config)
-	c.dynamic, errs[3] = dynamic.NewForConfig(config)
+	if c.namespace, _, err = o.config.ToRawKubeConfigLoader().Namespace(); err != nil {
+		return nil, err
+	}
+	if c.trainer, err = trainerclient.NewForConfig(config); err != nil {
+		return nil, err
+	}
+	if c.core, err = kubernetes.NewForConfig(config); err != nil {
+		return nil, err
+	}
+	if c.dynamic, err = dynamic.NewForConfig(config); err != nil {
+		return nil, err
+	}
 
-	return c, cmp.Or(errs[:]...)
+	return c, nil
 }
 
 // warn prints a warning, unless the API server or an earlier call has reported the same one.
@@ -71,8 +78,12 @@ func (c *cluster) warn(text string) {
 
 // completeJobNames returns the names of the TrainJobs in the namespace for shell completion.
 func (o *options) completeJobNames(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 && !acceptsSeveralNames(cmd) {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+
 	c, err := o.connect()
-	if err != nil || (len(args) > 0 && !acceptsSeveralNames(cmd)) {
+	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 

@@ -167,7 +167,7 @@ func acceptsSeveralNames(cmd *cobra.Command) bool { return strings.Contains(cmd.
 func parseJobName(arg string) string {
 	kind, name, found := strings.Cut(arg, "/")
 	kind = strings.TrimSuffix(strings.ToLower(kind), "."+trainjob.Kind.Group)
-	if found && (kind == "tj" || kind == "trainjob" || kind == "trainjobs") {
+	if found && slices.Contains([]string{"tj", "trainjob", "trainjobs"}, kind) {
 		return name
 	}
 	return arg

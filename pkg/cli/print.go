@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -82,7 +83,7 @@ func (p *printer) printView(data any, text func(io.Writer) error, names ...strin
 			job.SetGroupVersionKind(trainer.SchemeGroupVersion.WithKind(trainer.TrainJobKind))
 			errs = append(errs, p.delegate.PrintObj(job, p.out))
 		}
-		return cmp.Or(errs...)
+		return errors.Join(errs...)
 	}
 
 	return p.printData(p.out, data)

@@ -53,7 +53,10 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 	defer stopWatches()
 
 	c.changed = make(chan struct{}, 1)
-	for first, warned := true, false; ; first = false {
+	defer func() { c.changed = nil }()
+
+	var warned bool
+	for first := true; ; first = false {
 		done, err := step(ctx)
 		outage := isOutage(err)
 		switch {
@@ -92,7 +95,9 @@ func isOutage(err error) bool {
 }
 
 // list returns the selected objects in no particular order. resource is the cache key, so it must uniquely identify the client.
-func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource string, client listWatcher[L], opts metav1.ListOptions) ([]T, error) {
+func list[T any, L runtime.Object](
+	ctx context.Context, c *cluster, resource string, client listWatcher[L], opts metav1.ListOptions,
+) ([]T, error) {
 	s := &watchCache{}
 	if c.changed != nil {
 		known, _ := c.sources.LoadOrStore([3]string{resource, opts.LabelSelector, opts.FieldSelector}, s)

@@ -131,7 +131,7 @@ var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`
 // unignore negates the rules that match dir or a parent. The rules for the files in it still apply.
 func (r *repository) unignore(dir string) {
 	name := relative(r.root, dir)
-	if parent := filepath.Dir(dir); parent != r.root && r.matcher.MatchPath(path.Dir(name), true) {
+	if parent := filepath.Dir(dir); parent != r.root && r.matcher.Match(path.Dir(name)+"/") {
 		r.unignore(parent)
 		r.matcher.AddPatterns([]byte("/*"), path.Dir(name)) // The siblings stay ignored.
 	}
