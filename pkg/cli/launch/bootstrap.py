@@ -35,9 +35,13 @@ def main(root, requirements, *command):
     signal.signal(signal.SIGTERM, lambda *_: os._exit(143))  # Process 1 has no default handler.
     sys.path = [path for path in sys.path if path]
     os.chdir(f"{root}/code")
+    with open("/proc/mounts") as mounts:
+        paths = [line.split()[1].replace("\\040", " ") for line in mounts]
+    volumes = tuple(f"{path}/" for path in paths if path.startswith(f"{os.getcwd()}/"))
     with tarfile.open(f"{root}/archive/code.tar.gz") as archive:
         archive.extraction_filter = lambda member, _: member  # Allow links to volumes.
-        archive.extractall()
+        # Never overwrite the files of a volume that is mounted in the directory.
+        archive.extractall(members=[member for member in archive if not f"{os.getcwd()}/{member.name}/".startswith(volumes)])
 
     os.environ["PWD"] = os.getcwd()
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
