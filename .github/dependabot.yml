@@ -29,7 +29,7 @@ updates:
     update-types: [version-update:semver-major, version-update:semver-minor, version-update:semver-patch]
   - dependency-name: github.com/blang/semver/*
     update-types: [version-update:semver-major, version-update:semver-minor, version-update:semver-patch]
-  - dependency-name: github.com/creack/pty
+  - dependency-name: github.com/google/go-containerregistry
     update-types: [version-update:semver-major, version-update:semver-minor, version-update:semver-patch]
 - package-ecosystem: github-actions
   directory: /

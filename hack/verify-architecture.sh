@@ -14,6 +14,10 @@ if grep '^sigs.k8s.io/controller-runtime' <<<"$dependencies"; then
   fail "The binaries must not depend on controller-runtime."
 fi
 
+if go list -deps ./cmd/trainjob-controller | grep -E 'go-containerregistry|gitignore|tools/remotecommand'; then
+  fail "The controller must not depend on the plugin's libraries."
+fi
+
 for app in ./cmd/trainjob-{controller,history}/app; do
   imports=$(go list -f '{{join .Imports "\n"}}' "$app")
   for package in {github.com/trainjob/controller/generated,sigs.k8s.io/jobset/client-go}/{clientset/versioned,informers/externalversions} \

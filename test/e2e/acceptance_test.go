@@ -34,6 +34,8 @@ var acceptanceScenarios = []struct {
 	{name: "Deadline", run: testDeadline},
 	{name: "TTL", run: testTTL},
 	{name: "Preflight", run: testPreflight, slow: true},
+	{name: "Run", run: testRun},
+	{name: "Stacks", run: testStacks, slow: true},
 }
 
 // TestAcceptance runs acceptanceScenarios. In an existing cluster, they run one at a time, so that they need few GPUs.

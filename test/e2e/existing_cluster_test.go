@@ -108,6 +108,12 @@ func connect(paths string) (*harness.Env, error) {
 		}
 		rules.Precedence = append(rules.Precedence, path)
 	}
+
+	// The kubectl plugin reads the same files.
+	if err := os.Setenv("KUBECONFIG", strings.Join(rules.Precedence, string(filepath.ListSeparator))); err != nil {
+		return nil, err
+	}
+
 	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(&rules, &clientcmd.ConfigOverrides{}).ClientConfig()
 	if clientcmd.IsEmptyConfig(err) {
 		return nil, fmt.Errorf("kubeconfig %q does not exist or has no current context: set KUBECONFIG", paths)
@@ -170,10 +176,11 @@ var requiredPermissions = []struct{ group, resources, verbs string }{
 	{group: "", resources: "namespaces", verbs: "create delete"},
 	{group: "", resources: "pods services events", verbs: "list"},
 	{group: "", resources: "pods/log configmaps", verbs: "get"},
-	{group: "", resources: "pods/eviction", verbs: "create"},
+	{group: "", resources: "pods/eviction pods/exec secrets", verbs: "create"},
+	{group: "", resources: "pods", verbs: "watch"},
 	{group: batchv1.GroupName, resources: "jobs", verbs: "list"},
 	{group: jobset.GroupVersion.Group, resources: "jobsets", verbs: "get list"},
-	{group: trainer.GroupName, resources: "trainingruntimes", verbs: "create"},
+	{group: trainer.GroupName, resources: "trainingruntimes", verbs: "create get"},
 	{group: trainer.GroupName, resources: "trainjobs", verbs: "create get list watch patch delete"},
 }
 

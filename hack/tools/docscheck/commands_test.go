@@ -37,6 +37,9 @@ var commands = map[string]string{
 
 	"make e2e-cluster": "test/e2e.TestExistingCluster",
 
+	"kubectl trainjob run":    "test/e2e.TestPluginRun",
+	"kubectl trainjob stacks": "test/e2e.TestPluginStacks",
+
 	"kubectl apply -f hack/demo/held.yaml":                "hack/demo.TestLocalControlPlaneCommands",
 	"kubectl wait trainjob/held":                          "hack/demo.TestLocalControlPlaneCommands",
 	"kubectl patch clustertrainingruntime torch-":         "hack/demo.TestLocalControlPlaneCommands",

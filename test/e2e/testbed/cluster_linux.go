@@ -50,7 +50,8 @@ func BaseImages() []Image {
 
 func imageDir() string { return filepath.Join(harness.SourceDir(), ".local", "e2e", "images") }
 
-func (i Image) archive() string { return filepath.Join(imageDir(), i.Name+"-"+i.Version+".tar") }
+// Archive returns the path of the OCI archive that Build writes.
+func (i Image) Archive() string { return filepath.Join(imageDir(), i.Name+"-"+i.Version+".tar") }
 
 // Build builds the cluster's binaries and the images. Call it from the prepare function of
 // nodes.Enter, because it needs the network.
@@ -86,15 +87,15 @@ func (i Image) build(ctx context.Context, builder string) error {
 		}
 		root = strings.TrimSpace(string(out))
 	}
-	stamp := i.archive() + ".root"
+	stamp := i.Archive() + ".root"
 	if built, err := os.ReadFile(stamp); i.Debian && err == nil && string(built) == root {
-		if _, err := os.Stat(i.archive()); err == nil {
+		if _, err := os.Stat(i.Archive()); err == nil {
 			return nil
 		}
 	}
 	err := runInImageModule(ctx, builder,
 		"-trimpath=false", "-name", i.Name, "-version", i.Version, "-package", i.Package, "-user", i.User, "-root", root,
-		"-source", cmp.Or(i.Source, harness.SourceDir()), "-out", i.archive(), "-platforms", "linux/"+runtime.GOARCH,
+		"-source", cmp.Or(i.Source, harness.SourceDir()), "-out", i.Archive(), "-platforms", "linux/"+runtime.GOARCH,
 		"-epoch", "1767225600", "-ldflags", "-s -w -X k8s.io/component-base/version.gitVersion="+i.Version)
 	if err != nil || !i.Debian {
 		return err
@@ -119,7 +120,7 @@ func Start(ctx context.Context, w nodes.Environment, images []Image) (*nodes.Clu
 	options.Cluster.JobSetFeatureGates = map[string]bool{"ElasticJobSet": true}
 	options.Cluster.Out, options.Cluster.SourceDir = os.Stderr, harness.SourceDir()
 	for _, image := range images {
-		options.Images = append(options.Images, image.archive())
+		options.Images = append(options.Images, image.Archive())
 	}
 	testCluster, err := w.Start(ctx, options)
 	if err != nil {

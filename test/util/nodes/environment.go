@@ -20,6 +20,9 @@ type Environment struct {
 // server that listens on this address.
 const Gateway = "10.250.0.1"
 
+// Registry is the name of an image registry that a test can start. The nodes pull its images from the same port of Gateway.
+const Registry = "localhost:5000"
+
 // Network settings. serviceNetwork must match the API server's Service IP range.
 const (
 	bridge              = "nodes"

@@ -1,0 +1,292 @@
+package stack
+
+import (
+	"crypto/rand"
+	"fmt"
+	"math"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/e2e/testbed"
+	"github.com/trainjob/controller/test/util/builders"
+	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/plugin"
+)
+
+// project is a directory with a script, and a user who has the edit role in a namespace with the default runtime.
+type project struct {
+	plugin.User
+	dir string
+}
+
+func newProject(t *testing.T) *project {
+	t.Helper()
+
+	namespace := env.Namespace(t)
+	env.NewNamedRuntime(t, namespace, "torch-distributed", harness.WithHeldPods(testbed.Runtime("torch-distributed")))
+	p := &project{User: plugin.NewEditor(t, &env, namespace), dir: filepath.Join(t.TempDir(), "3_My_Very_Long"+strings.Repeat("_N", 33))}
+	plugin.WriteFile(t, p.dir, "train.py", "print(1)")
+
+	return p
+}
+
+func (p *project) run(t *testing.T, args string) *plugin.Command {
+	return p.Start(t, slices.Concat([]string{"run", "--dir", p.dir}, strings.Fields(args))...)
+}
+
+// objects returns the names of the TrainJobs and of the Secrets with code.
+func (p *project) objects(t *testing.T) string {
+	return env.Kubectl(t, "-n", p.Namespace, "get", "trainjobs", "-o", "name") +
+		env.Kubectl(t, "-n", p.Namespace, "get", "secrets", "-o", "name", "--field-selector=type=trainer.kubeflow.org/code")
+}
+
+func TestPluginRun(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	harness.Must(t, os.Symlink("../common.py", filepath.Join(p.dir, "common.py")))
+
+	command := p.run(t, "--nodes=2 -o jsonpath={.metadata.name}{'\\n'} -- train.py").WaitFor("Running\n", "node-0-0: step 200")
+	name, _, _ := strings.Cut(command.Stdout(), "\n")
+	command.Interrupt()
+	command.ExpectExit(130, "Warning: common.py is a link", "Uploaded 1 file", "trainjob/my-very-long-n", "Command: torchrun -- train.py",
+		"Retries: 0", "are lost", "kubectl trainjob logs -f "+name, "kubectl delete trainjob "+name)
+
+	secrets, err := env.Core.CoreV1().Secrets(p.Namespace).List(t.Context(), metav1.ListOptions{})
+	harness.Must(t, err)
+	if len(secrets.Items) != 1 || !*secrets.Items[0].Immutable || !metav1.IsControlledBy(&secrets.Items[0], env.TrainJob(t, p.Namespace, name)) {
+		t.Errorf("got Secrets %+v, want an immutable one that the TrainJob owns", secrets.Items)
+	}
+
+	p.Start(t, "rerun", name, "--name=copy").ExpectExit(0)
+	p.Start(t, "rerun", name, "--name=copy").ExpectExit(1, "already exists")
+	env.DeleteTrainJob(t, p.Namespace, name)
+	harness.Eventually(t, harness.Timeout, func() string {
+		if objects := p.objects(t); strings.Contains(objects, name) || strings.Count(objects, "/copy") != 2 {
+			return "expected only the copy and its Secret, got " + objects
+		}
+
+		return ""
+	})
+
+	command = p.run(t, "--name=fails --nodes=2 -- train.py").WaitFor("Running\n")
+	pods := env.WaitForPods(t, p.Namespace, "fails", 2)
+	env.ExitPod(t, pods[slices.IndexFunc(pods, func(pod corev1.Pod) bool { return strings.HasPrefix(pod.Name, "fails-node-0-1") })], 1)
+	command.ExpectExit(1, "| fails-node-0-1: step 200", "\nFailed: ")
+}
+
+func TestPluginRunFlags(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+
+	spec := builders.TorchSpec()
+	spec.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: new(int32(600))}
+	env.NewNamedRuntime(t, p.Namespace, "ttl", spec)
+
+	spec = builders.TorchSpec()
+	spec.Template.Spec.VolumeClaimPolicies = testbed.Runtime("torchtune-llama3.2-1b").Template.Spec.VolumeClaimPolicies
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{
+		{Name: spec.Template.Spec.VolumeClaimPolicies[0].Templates[0].Name, MountPath: "/data"},
+	}
+	env.NewNamedRuntime(t, p.Namespace, "claims", spec)
+
+	plugin.WriteFile(t, p.dir, "job.yaml", "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: TrainJob\nspec: {backoffLimit: 7}")
+	file := filepath.Join(p.dir, "job.yaml")
+	for flags, want := range map[string]string{
+		"":                          "0/604800",
+		"--detach --ttl=never":      "/",
+		"--retries=2 --ttl=1d":      "2/86400",
+		"--runtime=ttl":             "/",
+		"--runtime=ttl --ttl=never": fmt.Sprint("/", float64(math.MaxInt32)), // JSONPath prints large numbers as floats.
+		"--runtime=claims":          "/",
+		"-f " + file:                "7/604800",
+		"--retries=1 -f " + file:    "1/604800",
+	} {
+		command := p.run(t, flags+" --dry-run=server -o jsonpath={.spec.backoffLimit}/{.spec.ttlSecondsAfterFinished} -- train.py")
+		if got := command.ExpectExit(0).Stdout(); got != want {
+			t.Errorf("with %q: got backoffLimit and TTL %s, want %s", flags, got, want)
+		}
+	}
+
+	p.run(t, "--dry-run -o yaml --image=a:1 --gpus=8 --cpu=2 --memory=1Gi --processes=3 -e A=$(B) --queue=q --deadline=1h "+
+		"--progress-deadline=10m train.py --nodes $$").ExpectExit(0,
+		"kind: Secret\n", "---\n", "kind: TrainJob\n", "image: a:1", `nvidia.com/gpu: "8"`, `cpu: "2"`, "memory: 1Gi", "numProcPerNode: 3",
+		"value: $$(B)", "queue-name: q", "activeDeadlineSeconds: 3600", "progressDeadlineSeconds: 600", "- --nodes\n", "- $$$$\n")
+	p.run(t, "--dry-run --detach --nodes=2 -- python -O train.py").ExpectExit(0, "without torchrun", "Retries: 3")
+
+	if objects := p.objects(t); objects != "" {
+		t.Errorf("a dry run created %s", objects)
+	}
+}
+
+func TestPluginRunInvalidInput(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	for _, name := range []string{"deepspeed-distributed", "flux-distributed", "torchtune-llama3.2-1b"} {
+		env.NewNamedRuntime(t, p.Namespace, name, testbed.Runtime(name))
+	}
+
+	env.Kubectl(t, "-n", p.Namespace, "create", "secret", "generic", "hub", "--from-literal=token=abc")
+	plugin.WriteFile(t, p.dir, ".gitignore", "ignored.py")
+	plugin.WriteFile(t, p.dir, "ignored.py", "")
+	plugin.WriteFile(t, p.dir, "../outside.py", "")
+	plugin.WriteFile(t, p.dir, "job.yaml", "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: TrainJob\nspec: {managedBy: kueue.x-k8s.io/multikueue}")
+
+	for args, want := range map[string]string{
+		"":                                         "a script, module or command is required",
+		"trian.py":                                 `script "trian.py" not found`,
+		"./run.sh":                                 `script "./run.sh" not found`,
+		"ignored.py":                               "add the line !ignored.py to .trainjobignore",
+		"../outside.py":                            "is outside of",
+		"--requirements=r.txt train.py":            `requirements file "r.txt" not found`,
+		"--volume=data:/data train.py":             `claim "data" not found`,
+		"--volume=data train.py":                   `invalid --volume value "data"`,
+		"--secret-env=A=b:c train.py":              `secret "b" not found`,
+		"--secret-env=A=hub:c train.py":            `has no key "c"`,
+		"--memory=32 train.py":                     "such as 32Gi",
+		"--nodes=0 train.py":                       "must be at least 1",
+		"--ttl=soon train.py":                      `invalid --ttl value "soon"`,
+		"--name=A train.py":                        "metadata.name",
+		"--registry=team/code train.py":            "must start with the host",
+		"--runtime=none train.py":                  `runtime "none" not found`,
+		"--runtime=deepspeed-distributed train.py": "MPI starts the workers",
+		"--runtime=flux-distributed train.py":      "Flux starts the workers",
+		"--runtime=torchtune-llama3.2-1b train.py": "torchtune runs the recipes",
+		"-f " + p.dir + "/job.yaml train.py":       "MultiKueue is not supported",
+	} {
+		p.run(t, args).ExpectExit(1, want)
+	}
+
+	env.Kubectl(t, "-n", p.Namespace, "create", "role", "limited", "--verb=get,create", "--resource=trainjobs,trainingruntimes")
+	env.Kubectl(t, "-n", p.Namespace, "create", "rolebinding", "limited", "--role=limited", "--user=limited")
+	harness.Eventually(t, harness.Timeout, func() string { // The binding takes effect asynchronously.
+		output := p.run(t, "--as=limited --kubeconfig="+env.Cluster.Kubeconfig()+" train.py").ExpectExit(1).Output()
+		if !strings.Contains(output, `cannot create resource "secrets"`) {
+			return "expected the missing permission, got " + output
+		}
+
+		return ""
+	})
+
+	noise := make([]byte, 1<<20)
+	rand.Read(noise)
+	plugin.WriteFile(t, p.dir, "model.pt", string(noise))
+	p.run(t, "train.py").ExpectExit(1, "1.0 MiB  model.pt", ".trainjobignore", "--registry")
+
+	if objects := p.objects(t); objects != "" {
+		t.Errorf("invalid input created %s", objects)
+	}
+}
+
+// useProxy sends the user's requests to roundTrip, which can forward them as an administrator.
+func (p *project) useProxy(t *testing.T, roundTrip func(*http.Request, http.RoundTripper) (*http.Response, error)) *harness.APIProxy {
+	admin, err := rest.TransportFor(env.Config)
+	harness.Must(t, err)
+
+	proxy := harness.NewAPIProxy(t, env.Config, func(http.RoundTripper) http.RoundTripper {
+		return harness.RoundTripperFunc(func(r *http.Request) (*http.Response, error) { return roundTrip(r, admin) })
+	})
+	p.Kubeconfig = proxy.Kubeconfig(t, p.Kubeconfig)
+
+	return proxy
+}
+
+// The API server creates an object, but the plugin receives an error.
+func TestPluginRunFailedSubmission(t *testing.T) {
+	t.Parallel()
+	for _, resource := range []string{"trainjobs", "secrets"} {
+		t.Run(resource, func(t *testing.T) {
+			p := newProject(t)
+			p.useProxy(t, func(r *http.Request, next http.RoundTripper) (*http.Response, error) {
+				response, err := next.RoundTrip(r)
+				if err != nil || r.Method != http.MethodPost || !strings.HasSuffix(r.URL.Path, resource) || r.URL.Query().Has("dryRun") {
+					return response, err
+				}
+
+				response.Body.Close()
+
+				return &http.Response{StatusCode: http.StatusGatewayTimeout, Body: http.NoBody}, nil
+			})
+
+			p.run(t, "train.py").ExpectExit(1, "post "+resource)
+			harness.Eventually(t, harness.Timeout, func() string { return p.objects(t) })
+		})
+	}
+}
+
+func TestPluginFollow(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	env.NewRuntime(t, p.Namespace, harness.WithHeldPods(builders.TorchSpec()))
+
+	var down atomic.Bool
+	proxy := p.useProxy(t, func(r *http.Request, next http.RoundTripper) (*http.Response, error) {
+		if down.Load() {
+			return &http.Response{StatusCode: http.StatusServiceUnavailable, Body: http.NoBody}, nil
+		}
+
+		return next.RoundTrip(r)
+	})
+
+	t.Run("through a suspension and an outage, although the TTL is zero", func(t *testing.T) {
+		env.NewTrainJob(t, p.Namespace, "a", builders.Suspend(true), builders.TTL(0))
+		command := p.Start(t, "logs", "-f", "a").WaitFor("Suspended")
+
+		down.Store(true)
+		proxy.CloseConnections()
+		command.WaitFor("retrying")
+		env.PatchTrainJob(t, p.Namespace, "a", harness.ResumePatch)
+		down.Store(false)
+
+		command.WaitFor("Running\n", "0-0: step 200", "0-1: step 200")
+		p.Start(t, "logs", "-f", "a", "-c", "nod").ExpectExit(1, "must be one of node")
+		p.Start(t, "stacks", "a").ExpectExit(1, "does not use the worker hook")
+		releasePods(t, p.Namespace, "a")
+		if stdout := command.ExpectExit(0, "Complete\n").Stdout(); strings.Count(stdout, "\n") != 4 {
+			t.Errorf("expected only the four log lines on standard output, got:\n%s", stdout)
+		}
+	})
+
+	missing := builders.Runtime(trainer.TrainingRuntimeKind, "missing")
+	t.Run("to a failure", func(t *testing.T) {
+		env.NewTrainJob(t, p.Namespace, "expires", missing, builders.Deadline(1))
+		p.Start(t, "logs", "-f", "expires").ExpectExit(1, "Failed: ")
+	})
+
+	t.Run("to a deletion", func(t *testing.T) {
+		env.NewTrainJob(t, p.Namespace, "deleted", missing)
+		command := p.Start(t, "logs", "-f", "deleted").WaitFor("Pending: ", `"missing"`)
+		p.Start(t, "stacks", "deleted").ExpectExit(1, "has no running training pods")
+		env.DeleteTrainJob(t, p.Namespace, "deleted")
+		command.ExpectExit(1, "was deleted")
+	})
+}
+
+// A ServiceAccount token is an ID token that the API server accepts.
+func TestPluginOIDC(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	env.Kubectl(t, "-n", p.Namespace, "create", "serviceaccount", "oidc")
+	token := strings.TrimSpace(env.Kubectl(t, "-n", p.Namespace, "create", "token", "oidc"))
+
+	config, err := clientcmd.LoadFromFile(p.Kubeconfig)
+	harness.Must(t, err)
+	for name := range config.AuthInfos {
+		settings := map[string]string{"idp-issuer-url": "https://example.com", "client-id": p.Namespace, "id-token": token}
+		config.AuthInfos[name] = &clientcmdapi.AuthInfo{AuthProvider: &clientcmdapi.AuthProviderConfig{Name: "oidc", Config: settings}}
+	}
+
+	harness.Must(t, clientcmd.WriteToFile(*config, p.Kubeconfig))
+	p.Start(t, "status", "a").ExpectExit(1, `User "system:serviceaccount:`+p.Namespace+`:oidc" cannot get resource "trainjobs"`)
+}

@@ -1,0 +1,161 @@
+// Package plugin runs the kubectl plugin in tests.
+package plugin
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/trainjob/controller/pkg/cli"
+	"github.com/trainjob/controller/test/util/harness"
+)
+
+// User runs commands in one namespace.
+type User struct {
+	Kubeconfig string
+	Namespace  string
+	// Timeout limits each wait for a command.
+	Timeout time.Duration
+}
+
+// NewEditor returns a user who has the edit role in a namespace. The project's user roles must be installed.
+func NewEditor(t *testing.T, env *harness.Env, namespace string) User {
+	t.Helper()
+
+	name := "editor-" + namespace
+	user := User{Kubeconfig: filepath.Join(t.TempDir(), "kubeconfig"), Namespace: namespace, Timeout: harness.Timeout}
+	harness.Must(t, env.Cluster.WriteKubeconfig(user.Kubeconfig, name))
+	env.Kubectl(t, "-n", namespace, "create", "rolebinding", "editor", "--clusterrole=edit", "--user="+name)
+
+	harness.Eventually(t, harness.Timeout, func() string {
+		if out, err := env.TryKubectl(t.Context(), "-n", namespace, "auth", "can-i", "create", "trainjobs", "--as="+name); err != nil {
+			return "the role binding has not taken effect: " + out
+		}
+
+		return ""
+	})
+
+	return user
+}
+
+// Command is a running command.
+type Command struct {
+	// Interrupt has the effect of Ctrl-C.
+	Interrupt func()
+
+	t        *testing.T
+	args     []string
+	timeout  time.Duration
+	stdout   buffer
+	combined buffer
+	exited   chan struct{}
+	code     int
+}
+
+// Start starts a command, which is interrupted when the test ends.
+func (u User) Start(t *testing.T, args ...string) *Command {
+	ctx, cancel := context.WithCancel(t.Context())
+	c := &Command{Interrupt: cancel, t: t, args: args, timeout: u.Timeout, exited: make(chan struct{})}
+	streams := genericiooptions.IOStreams{In: strings.NewReader(""), Out: io.MultiWriter(&c.stdout, &c.combined), ErrOut: &c.combined}
+
+	go func() {
+		defer close(c.exited)
+		c.code = cli.RunContext(ctx, slices.Concat([]string{"--kubeconfig", u.Kubeconfig, "-n", u.Namespace}, args), streams)
+	}()
+	t.Cleanup(func() { <-c.exited })
+
+	return c
+}
+
+// Stdout returns the standard output so far.
+func (c *Command) Stdout() string { return c.stdout.String() }
+
+// Output returns the standard output and standard error so far.
+func (c *Command) Output() string { return c.combined.String() }
+
+// WaitFor waits until the output contains all texts.
+func (c *Command) WaitFor(texts ...string) *Command {
+	c.t.Helper()
+
+	harness.Eventually(c.t, c.timeout, func() string {
+		select {
+		case <-c.exited:
+			if missing := c.findMissing(texts); missing != "" {
+				c.t.Fatal(missing)
+			}
+		default:
+		}
+
+		return c.findMissing(texts)
+	})
+
+	return c
+}
+
+// ExpectExit waits until the command exits, and checks its exit code and that its output contains all texts.
+func (c *Command) ExpectExit(code int, texts ...string) *Command {
+	c.t.Helper()
+
+	select {
+	case <-c.exited:
+	case <-time.After(c.timeout):
+		c.t.Fatalf("kubectl trainjob %q has not exited:\n%s", c.args, c.Output())
+	}
+
+	if c.code != code {
+		c.t.Fatalf("kubectl trainjob %q exited with code %d, want %d:\n%s", c.args, c.code, code, c.Output())
+	}
+	if missing := c.findMissing(texts); missing != "" {
+		c.t.Error(missing)
+	}
+
+	return c
+}
+
+func (c *Command) findMissing(texts []string) string {
+	output := c.Output()
+	for _, text := range texts {
+		if !strings.Contains(output, text) {
+			return fmt.Sprintf("the output of kubectl trainjob %q does not contain %q:\n%s", c.args, text, output)
+		}
+	}
+
+	return ""
+}
+
+type buffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *buffer) Write(data []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	return b.text.Write(data)
+}
+
+func (b *buffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	return b.text.String()
+}
+
+// WriteFile writes a file of a project, and creates its directories.
+func WriteFile(t *testing.T, dir, name, content string) {
+	t.Helper()
+
+	file := filepath.Join(dir, name)
+	harness.Must(t, os.MkdirAll(filepath.Dir(file), 0o755))
+	harness.Must(t, os.WriteFile(file, []byte(content), 0o644))
+}
