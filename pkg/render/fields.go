@@ -43,7 +43,7 @@ func IgnoredChanges(patches []trainer.RuntimePatch, live, desired *jobset.JobSet
 func PatchedFields(patch *trainer.RuntimePatch) map[string]any {
 	fields := map[string]any{}
 	walkPatch("", patchToUnstructuredMap(patch), nil, nil, func(name string, value, _, _ any) {
-		if !strings.HasSuffix(name, "].tolerations") { // Tolerations are appended, so they are never overwritten.
+		if !strings.HasSuffix(name, "].tolerations") { // Tolerations are combined, so the list is never overwritten.
 			fields[name] = value
 		}
 	})

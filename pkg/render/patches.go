@@ -15,7 +15,7 @@ import (
 )
 
 // applyPatches applies spec.runtimePatches to the JobSet in list order. As in Kubeflow Trainer, pods and containers are
-// patched by strategic merge. Unlike Trainer, it keeps the order of containers and appends tolerations.
+// patched by strategic merge. Unlike Trainer, it keeps the order of containers and combines tolerations.
 func applyPatches(js *jobset.JobSet, patches []trainer.RuntimePatch) field.ErrorList {
 	var errs field.ErrorList
 	var m merger
@@ -103,7 +103,7 @@ func (m *merger) applyPodPatch(pod *corev1.PodSpec, patch *trainer.PodSpecPatch,
 		m.applyContainerPatches(pod.Containers, patch.Containers, path, "containers"),
 	)
 
-	pod.Tolerations = appendMissing(pod.Tolerations, patch.Tolerations, tolerationKey)
+	pod.Tolerations = mergeTolerations(pod.Tolerations, patch.Tolerations)
 	if patch.ServiceAccountName != nil {
 		pod.DeprecatedServiceAccount = ""
 	}

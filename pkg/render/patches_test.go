@@ -38,10 +38,10 @@ func TestPodSpecPatch(t *testing.T) {
 			corev1.PodSpec{NodeSelector: map[string]string{"a": "1", "b": "1"}},
 			trainer.PodSpecPatch{NodeSelector: map[string]string{"b": "2", "c": "2"}},
 			corev1.PodSpec{NodeSelector: map[string]string{"a": "1", "b": "2", "c": "2"}}},
-		"tolerations are appended without duplicates": {
+		"tolerations are combined without duplicates": {
 			corev1.PodSpec{Tolerations: []corev1.Toleration{gpu, spot}},
 			trainer.PodSpecPatch{Tolerations: []corev1.Toleration{*spot.DeepCopy(), {Key: "gpu", Operator: corev1.TolerationOpExists}}},
-			corev1.PodSpec{Tolerations: []corev1.Toleration{gpu, spot, {Key: "gpu", Operator: corev1.TolerationOpExists}}}},
+			corev1.PodSpec{Tolerations: []corev1.Toleration{spot, {Key: "gpu", Operator: corev1.TolerationOpExists}, gpu}}},
 		"scheduling gates and pull secrets are merged by name": {
 			corev1.PodSpec{SchedulingGates: []corev1.PodSchedulingGate{{Name: "a"}}, ImagePullSecrets: []corev1.LocalObjectReference{{Name: "a"}}},
 			trainer.PodSpecPatch{

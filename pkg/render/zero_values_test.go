@@ -148,6 +148,9 @@ func TestZeroValuePatches(t *testing.T) {
 			if len(had) == 0 || isZero(had[len(had)-1]) {
 				t.Fatalf("the first patch was not applied: got %v", had)
 			}
+			if strings.Contains(name, ".tolerations.") {
+				has = has[:1] // The first toleration applies.
+			}
 			alone := valuesAt(patchedJobSet(t, root.document(path, off)), path[1:])
 			wantZero := alone[len(alone)-1] != nil
 			if len(has) == 0 || isZero(has[len(has)-1]) != wantZero {

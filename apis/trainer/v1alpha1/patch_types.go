@@ -153,7 +153,7 @@ type PodSpecPatch struct {
 	// +optional
 	Affinity *corev1.Affinity `json:"affinity,omitempty"`
 
-	// tolerations are appended to the pod's tolerations, without duplicates.
+	// tolerations are added to the pod's, and override them for the same taint.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=128
 	// +kubebuilder:validation:XValidation:rule="self.all(t, (has(t.key) && size(t.key) > 0) || (has(t.operator) && t.operator == 'Exists'))",message="a toleration without a key must have the operator Exists: set the operator to Exists, or set the key"

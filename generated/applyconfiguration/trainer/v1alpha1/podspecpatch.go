@@ -31,7 +31,7 @@ type PodSpecPatchApplyConfiguration struct {
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 	// affinity is merged into the pod's affinity.
 	Affinity *v1.Affinity `json:"affinity,omitempty"`
-	// tolerations are appended to the pod's tolerations, without duplicates.
+	// tolerations are added to the pod's, and override them for the same taint.
 	Tolerations []v1.Toleration `json:"tolerations,omitempty"`
 	// schedulingGates are appended to the pod's scheduling gates, without duplicates.
 	SchedulingGates []v1.PodSchedulingGate `json:"schedulingGates,omitempty"`
