@@ -192,6 +192,12 @@ bench: ## Benchmark the controller and check its performance targets (about half
 	@CGO_ENABLED=0 .local/bench/bench $(if $(SCENARIOS),-scenarios $(SCENARIOS)) $(if $(N),-n $(N)) $(if $(RUNS),-runs $(RUNS)) \
 	  $(if $(FLAGS),-flags '$(FLAGS)') $(BENCHFLAGS)
 
+.PHONY: bench-faults
+bench-faults: ## Measure the training time lost per fault with PyTorch on real nodes (15 minutes). Requires root on Linux.
+	@hack/cluster/check-prereqs.sh
+	@frameworks=$$(hack/cluster/frameworks.sh) && TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 \
+	  go run ./test/performance/timelost $(if $(RUNS),-runs $(RUNS)) $(BENCHFLAGS)
+
 .PHONY: bench-hook
 bench-hook: ## Measure the startup time and CPU usage of the worker hook. Requires micromamba, mamba or conda.
 	@frameworks=$$(hack/cluster/frameworks.sh) && "$$frameworks/torch/bin/python" -B pkg/workerhook/tests/benchmark.py

@@ -1,0 +1,117 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"time"
+)
+
+const (
+	progressDeadlineSeconds = 30
+	// longGracePeriodSeconds is the grace period that the checkpoint guide recommends.
+	longGracePeriodSeconds int64 = 300
+	// logAllowance is the time that every target allows for saving the log of the failed pod.
+	logAllowance = 2 * time.Second
+	nodeTarget   = 150 * time.Second
+)
+
+// These results stand for a TrainJob that did not train again. They sort after every measured time.
+const (
+	timedOut time.Duration = math.MaxInt64/2 + iota
+	failed
+)
+
+// fault is a row of the table.
+type fault struct {
+	name string
+	// node runs the pod with index 1, which the fault affects.
+	node               string
+	gracePeriodSeconds *int64
+	// target is the most time that the bundled runtime may lose. If relative is true, it adds to the other runtime's time.
+	target   time.Duration
+	relative bool
+}
+
+var (
+	exception     = &fault{name: "Exception", node: secondNode, target: 6 * time.Second, relative: true}
+	eviction      = &fault{name: "Eviction", node: secondNode, relative: true}
+	hang          = &fault{name: "Hang", node: secondNode, target: (progressDeadlineSeconds + 13) * time.Second}
+	dead          = &fault{name: "Dead node", node: deadNode, target: nodeTarget}
+	disconnected  = &fault{name: "Disconnected node", node: disconnectedNode, target: nodeTarget}
+	deadLongGrace = withLongGracePeriod(*dead)
+
+	disconnectedLongGrace = withLongGracePeriod(*disconnected)
+)
+
+func withLongGracePeriod(f fault) *fault {
+	f.name += fmt.Sprintf(", %d s grace period", longGracePeriodSeconds)
+	f.gracePeriodSeconds = new(longGracePeriodSeconds)
+	return &f
+}
+
+// report prints the results, and returns an error if a target was missed.
+func report(out io.Writer, trials []*trial) error {
+	fmt.Fprintf(out, "| Fault | %s | %s | Target |\n|---|---|---|---|\n", bundled, likeTrainer)
+
+	var missed []string
+	for _, f := range []*fault{exception, eviction, hang, dead, deadLongGrace, disconnected, disconnectedLongGrace} {
+		ours := resultsOf(trials, f, bundled)
+		theirs := resultsOf(trials, f, likeTrainer)
+
+		target := f.target + logAllowance
+		if f.relative {
+			target += min(theirs.median(), *limit)
+		}
+		outcome := "met"
+		if ours.median() > target {
+			outcome = "**missed**"
+			missed = append(missed, f.name)
+		}
+
+		fmt.Fprintf(out, "| %s | %s | %s | %s, %s |\n", f.name, ours, theirs, formatResult(target), outcome)
+	}
+
+	if len(missed) > 0 {
+		return fmt.Errorf("missed the targets for %q", missed)
+	}
+	return nil
+}
+
+// results lists the times lost to one fault, in ascending order.
+type results []time.Duration
+
+func resultsOf(trials []*trial, f *fault, runtime runtimeKind) results {
+	var r results
+	for _, t := range trials {
+		if t.fault == f && t.runtime == runtime {
+			r = append(r, t.lost)
+		}
+	}
+	slices.Sort(r)
+	return r
+}
+
+func (r results) median() time.Duration { return r[len(r)/2] }
+
+// String returns the median and the range.
+func (r results) String() string {
+	if len(r) == 1 {
+		return formatResult(r[0])
+	}
+	return fmt.Sprintf("%s (%s to %s)", formatResult(r.median()), formatResult(r[0]), formatResult(r[len(r)-1]))
+}
+
+func formatResult(lost time.Duration) string {
+	switch lost {
+	case timedOut:
+		return fmt.Sprintf("Not within %.0f s", limit.Seconds())
+	case failed:
+		return "Failed"
+	default:
+		return fmt.Sprintf("%.1f s", lost.Seconds())
+	}
+}

@@ -1,0 +1,173 @@
+//go:build linux
+
+// Command timelost measures the time from a fault until the next training step, with real PyTorch on real nodes and
+// the default timeouts of Kubernetes. It compares the bundled torch-distributed runtime with one that has the settings
+// of Kubeflow Trainer's, prints a Markdown table, and exits with status 1 if a target is missed.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/trainjob/controller/test/e2e/testbed"
+	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/nodes"
+)
+
+// Each node fault has its own node, so that the minutes of waiting for them overlap with all other measurements.
+const (
+	firstNode        = "n1"
+	secondNode       = "n2"
+	deadNode         = "n3"
+	disconnectedNode = "n4"
+)
+
+var (
+	runs  = flag.Int("runs", 3, "Number of exceptions and of evictions to measure for each runtime.")
+	limit = flag.Duration("limit", 10*time.Minute, "Maximum time to wait for training to continue after a fault.")
+)
+
+func main() {
+	flag.Parse()
+	if *runs < 1 {
+		log.Fatalf("-runs is %d: set it to at least 1", *runs)
+	}
+	nodes.Names = []string{firstNode, secondNode, deadNode, disconnectedNode}
+
+	ctx := context.Background()
+	build := func() error { return testbed.Build(ctx, testbed.BaseImages()) }
+	os.Exit(nodes.Enter(build, func(environment nodes.Environment) int {
+		if err := run(ctx, environment); err != nil {
+			log.Print(err)
+			return 1
+		}
+		return 0
+	}))
+}
+
+// benchmark holds the cluster and the trials that have started.
+type benchmark struct {
+	cluster *nodes.Cluster
+	env     *harness.Env
+	dir     string
+	trials  []*trial
+}
+
+func run(ctx context.Context, environment nodes.Environment) error {
+	cluster, env, err := testbed.Start(ctx, environment, testbed.BaseImages())
+	if err != nil {
+		return err
+	}
+	b := &benchmark{cluster: cluster, env: env, dir: environment.Dir}
+
+	if err := b.deployOnHealthyNodes(ctx); err != nil {
+		return err
+	}
+	if err := b.injectSlowFaults(ctx); err != nil {
+		return err
+	}
+	if err := b.injectQuickFaults(ctx); err != nil {
+		return err
+	}
+
+	for _, t := range b.trials {
+		<-t.done
+		if t.err != nil {
+			return fmt.Errorf("%s: %w", t, t.err)
+		}
+	}
+
+	return report(os.Stdout, b.trials)
+}
+
+func (b *benchmark) deployOnHealthyNodes(ctx context.Context) error {
+	if out, err := b.env.TryKubectl(ctx, "cordon", deadNode, disconnectedNode); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	if err := testbed.Deploy(ctx, b.env, testbed.DeployDir()); err != nil {
+		return err
+	}
+	if out, err := b.env.TryKubectl(ctx, "uncordon", deadNode, disconnectedNode); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
+// injectSlowFaults injects the faults that only a timeout detects. It returns once the bundled runtime has recovered.
+func (b *benchmark) injectSlowFaults(ctx context.Context) error {
+	for _, f := range []*fault{dead, deadLongGrace, disconnected, disconnectedLongGrace, hang} {
+		for _, runtime := range runtimes {
+			if _, err := b.startTrial(ctx, f, runtime); err != nil {
+				return err
+			}
+		}
+	}
+
+	if err := errors.Join(b.touchAll(requestHang, hang), b.touchAll(markInjected, dead, deadLongGrace)); err != nil {
+		return err
+	}
+	if err := b.cluster.KillNode(deadNode); err != nil {
+		return err
+	}
+
+	// Keep the TrainJobs of the two nodes from restarting at the same time.
+	time.Sleep(25 * time.Second)
+	if err := b.touchAll(markInjected, disconnected, disconnectedLongGrace); err != nil {
+		return err
+	}
+	if err := b.cluster.Disconnect(disconnectedNode); err != nil {
+		return err
+	}
+
+	for _, t := range b.trials {
+		if t.runtime == bundled {
+			<-t.done
+		}
+	}
+	return nil
+}
+
+// touchAll creates a file for each trial of the given faults.
+func (b *benchmark) touchAll(file string, faults ...*fault) error {
+	var errs []error
+	for _, t := range b.trials {
+		if slices.Contains(faults, t.fault) {
+			errs = append(errs, t.touch(file))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// injectQuickFaults measures one TrainJob at a time, because most of the time lost is CPU time for starting PyTorch.
+func (b *benchmark) injectQuickFaults(ctx context.Context) error {
+	for _, f := range slices.Repeat([]*fault{exception, eviction}, *runs) {
+		for _, runtime := range runtimes {
+			t, err := b.startTrial(ctx, f, runtime)
+			if err != nil {
+				return err
+			}
+
+			if f == eviction {
+				err = t.evict(ctx)
+			} else {
+				err = t.touch(requestException)
+			}
+			if err != nil {
+				return err
+			}
+
+			select {
+			case <-t.done:
+			case <-time.After(time.Minute): // It is waiting for a timeout, which needs no CPU.
+			}
+		}
+	}
+
+	return nil
+}
