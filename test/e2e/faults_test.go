@@ -48,6 +48,7 @@ func testTorchSurvivesDisruptions(t *testing.T) {
 	r.start()
 	evictFiveTimes := func() {
 		for i := range 5 {
+			time.Sleep(time.Minute) // Disruptions of shorter attempts lengthen the backoff.
 			pod := r.pod(i % 2)
 			r.survive("eviction of pod "+pod.Name, func() { r.evict(*pod) })
 			r.checkDisruption(pod, trainer.FailureEvicted)

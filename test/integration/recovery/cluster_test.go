@@ -37,12 +37,15 @@ const (
 	sharedPool = "shared"
 	// lostAfter is how long a pod can outlive its grace period before it is considered lost.
 	lostAfter = 30 * time.Second
+	// lostAfterNotReady is how long the node of a deleted pod can be marked as not ready before the pod is considered lost.
+	lostAfterNotReady = time.Minute
 )
 
 // The tests poll these caches instead of the API server, because about a hundred of them wait at the same time. Each cache
 // lags on its own, so the state of one implies nothing about another. To assert something once, read from the API server.
 var (
 	podLister      corelisters.PodLister
+	nodeLister     corelisters.NodeLister
 	jobLister      batchlisters.JobLister
 	jobSetLister   jobsetlisters.JobSetLister
 	trainJobLister trainerlisters.TrainJobLister
@@ -58,6 +61,7 @@ func startKubelet(ctx context.Context) error {
 	jobSets := jobsetinformers.NewSharedInformerFactory(env.JobSet, 0)
 	trainJobs := trainerinformers.NewSharedInformerFactory(env.Trainer, 0)
 	podLister = core.Core().V1().Pods().Lister()
+	nodeLister = core.Core().V1().Nodes().Lister()
 	jobLister = core.Batch().V1().Jobs().Lister()
 	jobSetLister = jobSets.Jobset().V1alpha2().JobSets().Lister()
 	trainJobLister = trainJobs.Trainer().V1alpha1().TrainJobs().Lister()
@@ -153,18 +157,29 @@ func (k *simulatedKubelet) isDisconnected(node string) bool {
 }
 
 // useDedicatedNodes creates nodes that fit one pod each and runs the runtime's training pods on them, so that a test can
-// disconnect the node of one rank.
-func useDedicatedNodes(t *testing.T, runtime *trainer.ClusterTrainingRuntime, count int) {
+// disconnect the node of one rank. It returns their names once they are schedulable.
+func useDedicatedNodes(t *testing.T, runtime *trainer.ClusterTrainingRuntime, count int) (names []string) {
 	t.Helper()
 	pool := "pool-" + rand.String(8)
 	for i := range count {
 		name := fmt.Sprintf("%s-%d", pool, i)
+		names = append(names, name)
 		harness.Must(t, kubelet.addNode(t.Context(), name, pool, 1))
 		t.Cleanup(func() { kubelet.check(env.Core.CoreV1().Nodes().Delete(kubelet.ctx, name, metav1.DeleteOptions{})) })
 	}
 	for _, pod := range trainingPodTemplates(runtime) {
 		pod.Spec.NodeSelector = map[string]string{poolLabel: pool}
 	}
+
+	harness.Eventually(t, timeout, func() string {
+		for _, name := range names {
+			if node, err := nodeLister.Get(name); err != nil || len(node.Spec.Taints) > 0 {
+				return "node " + name + " is not schedulable yet"
+			}
+		}
+		return ""
+	})
+	return names
 }
 
 // tolerateUnreachable sets how long the training pods stay on an unreachable node before they are deleted.
@@ -179,9 +194,18 @@ func tolerateUnreachable(runtime *trainer.ClusterTrainingRuntime, d time.Duratio
 	}
 }
 
-// isLost reports whether a pod had outlived its grace period by lostAfter at the given time.
+// isLost reports whether a pod was lost at the given time.
 func isLost(pod *corev1.Pod, at time.Time) bool {
-	return pod.DeletionTimestamp != nil && !isTerminal(pod) && !at.Before(pod.DeletionTimestamp.Add(lostAfter))
+	if pod.DeletionTimestamp == nil || isTerminal(pod) {
+		return false
+	}
+
+	// Unlike the kubelet, the node lifecycle controller marks a pod as not ready without a reason.
+	nodeIsDown := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		marked := c.Type == corev1.PodReady && c.Status == corev1.ConditionFalse && c.Reason == ""
+		return marked && at.Sub(c.LastTransitionTime.Time) >= lostAfterNotReady
+	})
+	return nodeIsDown || at.Sub(pod.DeletionTimestamp.Time) >= lostAfter
 }
 
 // podHistory records the pods of each namespace in the order of the watch. It is safe for concurrent use.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -203,4 +204,42 @@ func TestReplacedPodIsForgotten(t *testing.T) {
 		expectFailure(t, status, trainer.CategoryError, trainer.FailureError, pods[0])
 		expectCounts(t, status, 1, 1)
 	})
+}
+
+func TestFailJobRule(t *testing.T) {
+	t.Parallel()
+	const fatal = 42
+	runtime := bundledRuntime(t, torchRuntime)
+	runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.PodFailurePolicy = &batchv1.PodFailurePolicy{
+		Rules: []batchv1.PodFailurePolicyRule{{
+			Action: batchv1.PodFailurePolicyActionFailJob,
+			OnExitCodes: &batchv1.PodFailurePolicyOnExitCodesRequirement{
+				Operator: batchv1.PodFailurePolicyOnExitCodesOpIn,
+				Values:   []int32{fatal},
+			},
+		}},
+	}
+	f := newFixture(t, runtime)
+
+	t.Log("Another exit code is retried, and so is a disruption that ends with the rule's exit code")
+	f.crashAttempt(1)
+	_, pods := f.waitForAttempt(2)
+	f.evict(pods[1], exit{code: fatal})
+
+	_, pods = f.waitForAttempt(3)
+	kubelet.exitContainer(pods[1], mainContainer, exit{code: fatal, log: traceback})
+	expectCounts(t, f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonPodFailurePolicy, exception), 2, 2)
+}
+
+// The peer outlives its grace period on a healthy node, for example in a call to the GPU driver.
+func TestExceptionWithLostPeer(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, bundledRuntime(t, torchRuntime), withBackoffLimit(0))
+	_, pods := f.waitForAttempt(1)
+	ignoreSIGTERM(t, pods[0])
+	kubelet.exitContainer(pods[1], mainContainer, hookException)
+
+	status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, exception)
+	expectFailure(t, status, trainer.CategoryError, trainer.FailureError, pods[1])
+	expectCounts(t, status, 0, 1)
 }

@@ -32,6 +32,8 @@ const (
 var (
 	crash           = exit{code: 1, log: traceback}
 	outOfMemory     = exit{code: 137, reason: "OOMKilled"}
+	hookException   = exit{code: 1, exception: exception}
+	eccError        = exit{code: 1, exception: "RuntimeError: CUDA error: uncorrectable ECC error encountered"}
 	connectionError = exit{
 		code: 1,
 		log:  "RuntimeError: [../third_party/gloo/gloo/transport/tcp/pair.cc:534] Connection closed by peer [10.244.0.7]:41234",
@@ -40,6 +42,10 @@ var (
 		code: 1,
 		log: "torch.distributed.elastic.rendezvous.api.RendezvousConnectionError: " +
 			"The connection to the C10d store has failed. See inner exception for details.",
+	}
+	rendezvousTimeout = exit{
+		code: 1,
+		log:  "torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined.",
 	}
 	mpirunError = exit{
 		code:  1,

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,10 +31,14 @@ type exit struct {
 	reason string
 	// log is the end of the container's log.
 	log string
+	// exception, if set, is what the worker hook reports instead of the log.
+	exception string
 	// delay is how long the process keeps running, for example to save a checkpoint after SIGTERM.
 	delay time.Duration
 	// reportDelay is how long the kubelet takes to report that the process has ended.
 	reportDelay time.Duration
+	// reportAfter, if set, also delays the report until it is closed.
+	reportAfter chan struct{}
 }
 
 // kubeletKill describes why the kubelet stops a pod on its own initiative.
@@ -51,10 +57,27 @@ var (
 	}
 )
 
+// The reasons for which the kubelet rejects a pod.
+var (
+	noHealthyDevices = kubeletKill{
+		reason: "UnexpectedAdmissionError",
+		message: "Pod was rejected: Allocate failed due to no healthy devices present; " +
+			"cannot allocate unhealthy devices nvidia.com/gpu, which is unexpected",
+	}
+	outOfCPU = kubeletKill{
+		reason:  "OutOfcpu",
+		message: "Pod was rejected: Node didn't have enough resource: cpu, requested: 8000, used: 8000, capacity: 8000",
+	}
+)
+
 // behavior customizes how the kubelet starts the pods of a namespace.
 type behavior struct {
 	// rejects reports whether the kubelet rejects a pod at admission.
 	rejects func(*corev1.Pod) bool
+	// rejection defaults to noHealthyDevices.
+	rejection kubeletKill
+	// clockOffsets specifies, by completion index, how far the clock of a pod's node is ahead.
+	clockOffsets map[string]time.Duration
 	// imagePulled, if set, keeps the pods Pending until it is closed.
 	imagePulled chan struct{}
 	// failsAtStart, if set, is how every training process ends right after it starts.
@@ -80,6 +103,8 @@ type podWorker struct {
 	mu        sync.Mutex
 	start     sync.Once
 	terminate sync.Once
+	// busy is locked while the main process ignores SIGTERM.
+	busy sync.Mutex
 	// onSIGTERM overrides how the main process ends when the pod is deleted.
 	onSIGTERM atomic.Pointer[exit]
 	// exited is closed when the main process first ends, which is before the kubelet reports it.
@@ -152,10 +177,10 @@ func (k *simulatedKubelet) start(pod *corev1.Pod) {
 	if b.rejects != nil && b.rejects(pod) {
 		k.updateStatus(pod, func(pod *corev1.Pod) {
 			pod.Status.Phase = corev1.PodFailed
-			pod.Status.StartTime = new(metav1.Now())
-			pod.Status.Reason = "UnexpectedAdmissionError"
-			pod.Status.Message = "Pod was rejected: Allocate failed due to no healthy devices present; " +
-				"cannot allocate unhealthy devices nvidia.com/gpu, which is unexpected"
+			pod.Status.StartTime = new(nodeTime(pod))
+			rejection := cmp.Or(b.rejection, noHealthyDevices)
+			pod.Status.Reason = rejection.reason
+			pod.Status.Message = rejection.message
 		})
 		return
 	}
@@ -169,19 +194,19 @@ func (k *simulatedKubelet) start(pod *corev1.Pod) {
 			return
 		}
 		pod.Status.Phase = corev1.PodRunning
-		pod.Status.StartTime = new(metav1.Now())
+		pod.Status.StartTime = new(nodeTime(pod))
 		pod.Status.PodIP = fmt.Sprintf("10.244.%d.%d", ip/250, ip%250+1)
 		pod.Status.PodIPs = []corev1.PodIP{{IP: pod.Status.PodIP}}
 		for _, c := range pod.Spec.InitContainers {
-			status := runningStatus(c)
+			status := runningStatus(pod, c)
 			if ptr.Deref(c.RestartPolicy, "") != corev1.ContainerRestartPolicyAlways {
-				setTerminated(pod, &status, exit{}, metav1.Now())
+				setTerminated(pod, &status, exit{}, nodeTime(pod))
 				status.Ready = true
 			}
 			pod.Status.InitContainerStatuses = append(pod.Status.InitContainerStatuses, status)
 		}
 		for _, c := range pod.Spec.Containers {
-			pod.Status.ContainerStatuses = append(pod.Status.ContainerStatuses, runningStatus(c))
+			pod.Status.ContainerStatuses = append(pod.Status.ContainerStatuses, runningStatus(pod, c))
 		}
 		setCondition(pod, corev1.PodCondition{Type: corev1.PodInitialized, Status: corev1.ConditionTrue})
 		setReadiness(pod)
@@ -197,8 +222,12 @@ func (k *simulatedKubelet) start(pod *corev1.Pod) {
 
 // terminate stops the containers of a deleted pod and then removes the pod.
 func (k *simulatedKubelet) terminate(pod *corev1.Pod) {
+	w := k.worker(pod)
+	w.busy.Lock()
+	defer w.busy.Unlock()
+
 	e := exit{code: 143}
-	if override := k.worker(pod).onSIGTERM.Load(); override != nil {
+	if override := w.onSIGTERM.Load(); override != nil {
 		e = *override
 	} else if slices.Contains(pod.Spec.Containers[0].Command, "/usr/sbin/sshd") {
 		e = exit{}
@@ -216,7 +245,7 @@ func (k *simulatedKubelet) kill(pod *corev1.Pod, e exit, cause *kubeletKill) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	finished := w.waitForExit(e)
+	finished := w.waitForExit(pod, e)
 	k.updateStatus(pod, func(pod *corev1.Pod) {
 		for i := range pod.Status.ContainerStatuses {
 			setTerminated(pod, &pod.Status.ContainerStatuses[i], e, finished)
@@ -250,7 +279,7 @@ func (k *simulatedKubelet) exitContainer(pod *corev1.Pod, container string, e ex
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	finished := w.waitForExit(e)
+	finished := w.waitForExit(pod, e)
 	k.updateStatus(pod, func(pod *corev1.Pod) {
 		if status := containerStatus(pod, container); status != nil {
 			setTerminated(pod, status, e, finished)
@@ -264,7 +293,7 @@ func (k *simulatedKubelet) exitContainer(pod *corev1.Pod, container string, e ex
 		case restarts:
 			status := containerStatus(pod, container)
 			status.LastTerminationState = status.State
-			status.State = corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}}
+			status.State = corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: nodeTime(pod)}}
 			status.RestartCount++
 			status.Ready, status.Started = true, new(true)
 			setReadiness(pod)
@@ -275,11 +304,14 @@ func (k *simulatedKubelet) exitContainer(pod *corev1.Pod, container string, e ex
 }
 
 // waitForExit waits until the kubelet notices that the process has ended, and returns when it ended.
-func (w *podWorker) waitForExit(e exit) metav1.Time {
+func (w *podWorker) waitForExit(pod *corev1.Pod, e exit) metav1.Time {
 	time.Sleep(e.delay)
-	finished := metav1.Now()
+	finished := nodeTime(pod)
 	w.markExited()
 	time.Sleep(e.reportDelay)
+	if e.reportAfter != nil {
+		<-e.reportAfter
+	}
 	return finished
 }
 
@@ -299,13 +331,19 @@ func (k *simulatedKubelet) updateStatus(pod *corev1.Pod, change func(*corev1.Pod
 	}))
 }
 
-func runningStatus(c corev1.Container) corev1.ContainerStatus {
+// nodeTime returns the time on the clock of a pod's node.
+func nodeTime(pod *corev1.Pod) metav1.Time {
+	offset := kubelet.behavior(pod.Namespace).clockOffsets[pod.Annotations[batchv1.JobCompletionIndexAnnotation]]
+	return metav1.NewTime(time.Now().Add(offset))
+}
+
+func runningStatus(pod *corev1.Pod, c corev1.Container) corev1.ContainerStatus {
 	return corev1.ContainerStatus{
 		Name:    c.Name,
 		Image:   c.Image,
 		Ready:   true,
 		Started: new(true),
-		State:   corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}},
+		State:   corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: nodeTime(pod)}},
 	}
 }
 
@@ -331,6 +369,11 @@ func setTerminated(pod *corev1.Pod, status *corev1.ContainerStatus, e exit, fini
 			state.Message = e.log
 		}
 	}
+	if e.exception != "" {
+		rank := pod.Annotations[batchv1.JobCompletionIndexAnnotation]
+		header := fmt.Sprintf(`trainjob-hook/v1 {"kind": "Exception", "rank": %s, "time": %d}`, rank, finished.Unix())
+		state.Message = header + "\n" + e.exception
+	}
 	status.State = corev1.ContainerState{Terminated: state}
 	status.Ready, status.Started = false, new(false)
 }
@@ -338,7 +381,7 @@ func setTerminated(pod *corev1.Pod, status *corev1.ContainerStatus, e exit, fini
 // setTerminalPhase stops the sidecars, whose exit codes do not affect the phase, and finishes the pod.
 func setTerminalPhase(pod *corev1.Pod) {
 	for i := range pod.Status.InitContainerStatuses {
-		setTerminated(pod, &pod.Status.InitContainerStatuses[i], exit{code: 143}, metav1.Now())
+		setTerminated(pod, &pod.Status.InitContainerStatuses[i], exit{code: 143}, nodeTime(pod))
 	}
 	failed := func(s corev1.ContainerStatus) bool {
 		return s.State.Terminated == nil || s.State.Terminated.ExitCode != 0
@@ -370,7 +413,7 @@ func setReadiness(pod *corev1.Pod) {
 }
 
 func setCondition(pod *corev1.Pod, condition corev1.PodCondition) {
-	condition.LastTransitionTime = metav1.Now()
+	condition.LastTransitionTime = nodeTime(pod)
 	i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == condition.Type })
 	if i < 0 {
 		pod.Status.Conditions = append(pod.Status.Conditions, condition)

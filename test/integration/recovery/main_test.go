@@ -34,9 +34,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	harness.SetParallelism(512) // Nearly all tests wait for a timer.
+	harness.SetParallelism(2048) // Nearly all tests wait for a timer.
 	options := cluster.FullStack()
 	options.Kwok = false
+	options.Kueue = *withKueue
 	options.JobSetFeatureGates = map[string]bool{"RestartJob": true}
 	options.ControllerManagerFlags = []string{
 		// This is the Kubernetes default, which the test cluster overrides.
@@ -125,6 +126,11 @@ func withTrainerDefaults(runtime *trainer.ClusterTrainingRuntime) {
 		job.Template.Spec.Tolerations = nil
 		job.Template.Spec.Containers[0].TerminationMessagePolicy = ""
 	}
+}
+
+// withLongGracePeriod sets the grace period that the checkpoint guide recommends.
+func withLongGracePeriod(runtime *trainer.ClusterTrainingRuntime) {
+	trainingPodTemplates(runtime)[0].Spec.TerminationGracePeriodSeconds = new(int64(300))
 }
 
 func withSecondContainer(runtime *trainer.ClusterTrainingRuntime) {

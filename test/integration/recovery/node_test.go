@@ -139,7 +139,9 @@ func TestNodeRejectsEveryPod(t *testing.T) {
 	f := newEmptyFixture(t, behavior{rejects: func(pod *corev1.Pod) bool { return pod.Spec.NodeName == faulty }})
 	f.createTrainJob(runtime, withBackoffLimit(0))
 
-	_, pods := f.waitForAttempt(2)
+	t.Log("The runtime's preference outweighs the avoidance, so the second fault excludes the node")
+	_, pods := f.waitForAttempt(3)
+	f.waitForWarning(controller.EventNodeAvoided, faulty)
 	f.waitForWarning(controller.EventNodeExcluded, faulty)
 	metrics, err := env.Controller.Get(t.Context(), "/metrics")
 	if harness.Must(t, err); !strings.Contains(metrics, `node_faults_total{node="`+faulty+`"}`) {
@@ -148,7 +150,6 @@ func TestNodeRejectsEveryPod(t *testing.T) {
 
 	t.Log("The node stays excluded in later attempts")
 	f.evict(pods[0], exit{code: 143})
-	f.waitForAttempt(3)
-	f.expectNodeAvoided(faulty)
-	expectCounts(t, f.complete(), 2, 0)
+	f.waitForAttempt(4)
+	expectCounts(t, f.complete(), 3, 0)
 }

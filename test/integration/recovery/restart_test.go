@@ -20,10 +20,11 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
+// Evictions are not counted, but a loop of them slows down.
 func TestRepeatedEvictions(t *testing.T) {
 	t.Parallel()
-	const evictions = 10
-	f := newFixture(t, bundledRuntime(t, torchRuntime))
+	const evictions = 3
+	f := newFixture(t, bundledRuntime(t, torchRuntime), withBackoffLimit(0))
 	for attempt := int32(1); attempt <= evictions; attempt++ {
 		_, pods := f.waitForAttempt(attempt)
 		victim := pods[attempt%numRanks]
@@ -32,12 +33,21 @@ func TestRepeatedEvictions(t *testing.T) {
 			t.Errorf("got labels %v and environment %v, want attempt %d in both", victim.Labels, victim.Spec.Containers[0].Env, attempt)
 		}
 		f.evict(victim, exit{code: 143})
+		if attempt > 1 {
+			f.waitForBackoff(attempt)
+		}
 	}
-	status, _ := f.waitForAttempt(evictions + 1)
-	if short := recoveryStatus(status).ShortAttempts; short != 0 {
-		t.Errorf("got %d short attempts, want 0 because disruptions do not lengthen the backoff", short)
+
+	t.Log("An attempt that has run for a minute restarts without a backoff")
+	_, pods := f.waitForAttempt(evictions + 1)
+	time.Sleep(time.Minute + time.Second)
+	f.evict(pods[0], exit{code: 143})
+	status := f.waitFor("a restart", func(s *trainer.TrainJobStatus) bool { return s.Restarts > evictions })
+	if next := recoveryStatus(status).NextAttemptTime; next != nil && time.Until(next.Time) > time.Second {
+		t.Errorf("got next attempt time %v, want no backoff", next)
 	}
-	expectCounts(t, f.complete(), evictions, 0)
+	f.waitForAttempt(evictions + 2)
+	expectCounts(t, f.complete(), evictions+1, 0)
 }
 
 // Every bundled runtime recovers from an eviction: through the controller, the Job or, for torchtune, JobSet.
@@ -171,10 +181,6 @@ func TestBackoff(t *testing.T) {
 
 	t.Log("A disruption restarts the TrainJob even though no retries remain")
 	f.evict(f.waitForPods(numRanks)[0], exit{code: 143})
-	status := f.waitFor("a restart", func(s *trainer.TrainJobStatus) bool { return s.Restarts == 4 })
-	if next := recoveryStatus(status).NextAttemptTime; next != nil && time.Until(next.Time) > time.Second {
-		t.Errorf("got next attempt time %v, want no backoff", next)
-	}
 	f.waitForAttempt(5)
 	expectCounts(t, f.complete(), 4, 3)
 }

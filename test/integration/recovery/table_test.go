@@ -40,18 +40,7 @@ func TestFailureTable(t *testing.T) {
 		t.Logf("With backoffLimit:\n%s", &withLimit)
 	})
 
-	// JobSet has one worker, so its delays grow with the number of active cells. Cells that lose a node are mostly idle.
-	activeCells, idleCells := make(chan struct{}, 16), make(chan struct{}, 12)
-	waitForTurn := func(t *testing.T, e *event) {
-		t.Parallel()
-		slots := activeCells
-		if e == nodeLost {
-			slots = idleCells
-		}
-		slots <- struct{}{}
-		t.Cleanup(func() { <-slots })
-	}
-
+	waitForTurn := newTurnstile()
 	t.Run("cells", func(t *testing.T) {
 		for _, s := range shapes {
 			for _, e := range harness.ShortOrLong(s.alwaysWithoutLimit, events) {
@@ -87,6 +76,23 @@ func TestFailureTable(t *testing.T) {
 	})
 	if len(interventions) > 0 {
 		t.Errorf("the controller changed the objects of TrainJobs without a backoffLimit: %v", harness.CountRequests(interventions))
+	}
+}
+
+// newTurnstile returns a function that makes a test of the given events parallel, and waits until it may run. JobSet has
+// one worker, so its delays grow with the number of active tests. Tests that lose a node are mostly idle.
+func newTurnstile() func(*testing.T, ...*event) {
+	active := make(chan struct{}, 16)
+	idle := make(chan struct{}, 32)
+
+	return func(t *testing.T, events ...*event) {
+		t.Parallel()
+		slots := active
+		if slices.Contains(events, nodeLost) {
+			slots = idle
+		}
+		slots <- struct{}{}
+		t.Cleanup(func() { <-slots })
 	}
 }
 
@@ -153,34 +159,17 @@ func (c *cell) testWithLimit() {
 		return
 	}
 
-	var counted int32
-	if c.event.category == trainer.CategoryError {
-		counted = 1
-	}
-	var excluded []trainer.ExcludedNode
-	if c.event.category == trainer.CategoryNodeFault {
-		excluded = []trainer.ExcludedNode{{Name: victim.Spec.NodeName, Reason: c.event.reason}}
-		c.expectNodeAvoided(victim.Spec.NodeName)
-	}
-	expectCounts(t, status, 1, counted)
+	expectCounts(t, status, 1, c.event.countedFailures())
 	expectFailure(t, status, c.event.category, c.event.reason, victim)
-	if got := recoveryStatus(status).ExcludedNodes; !slices.Equal(got, excluded) {
-		t.Errorf("got excluded nodes %v, want %v", got, excluded)
+	if c.event.avoidsNode() {
+		expectAvoidedNodes(t, status, victim.Spec.NodeName)
+	} else {
+		expectAvoidedNodes(t, status)
 	}
 	if !t.Failed() {
 		c.waitForWarning(controller.EventRestarted, "attempt 2", victim.Name, c.event.reason)
 	}
 	c.result = fmt.Sprintf("restart: %s", c.event.category)
-}
-
-// expectNodeAvoided checks that only pods of the first attempt were bound to a node.
-func (f fixture) expectNodeAvoided(node string) {
-	f.t.Helper()
-	for _, pod := range f.podsEverCreated() {
-		if attemptLabel(pod) > 1 && pod.Spec.NodeName == node {
-			f.t.Errorf("pod %s of attempt %d ran on the excluded node %s", pod.Name, attemptLabel(pod), node)
-		}
-	}
 }
 
 // outcome is what happened to a JobSet.

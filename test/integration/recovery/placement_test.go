@@ -1,0 +1,198 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/test/util/builders"
+	"github.com/trainjob/controller/test/util/harness"
+)
+
+func patchNode(t *testing.T, name, patch string, subresources ...string) {
+	t.Helper()
+	_, err := env.Core.CoreV1().Nodes().Patch(t.Context(), name, types.MergePatchType, []byte(patch), metav1.PatchOptions{}, subresources...)
+	harness.Must(t, err)
+}
+
+// expectAvoidedNodes checks that the status lists exactly the given nodes as avoided, and none as excluded.
+func expectAvoidedNodes(t *testing.T, status *trainer.TrainJobStatus, want ...string) {
+	t.Helper()
+	var got []string
+	for _, node := range recoveryStatus(status).AvoidedNodes {
+		got = append(got, node.Name)
+	}
+	if excluded := recoveryStatus(status).ExcludedNodes; !slices.Equal(got, want) || len(excluded) > 0 {
+		t.Errorf("got avoided nodes %q and excluded nodes %v, want %q and none", got, excluded, want)
+	}
+}
+
+func expectNotOnNodes(t *testing.T, pods []*corev1.Pod, nodes ...string) {
+	t.Helper()
+	for _, pod := range pods {
+		if slices.Contains(nodes, pod.Spec.NodeName) {
+			t.Errorf("pod %s of attempt %d runs on node %s again", pod.Name, attemptLabel(pod), pod.Spec.NodeName)
+		}
+	}
+}
+
+// After a drain of a full cluster, the pod that has a node gives up waiting for the one that has none.
+func TestWaitForReplacementNode(t *testing.T) {
+	t.Parallel()
+	runtime := bundledRuntime(t, torchRuntime)
+	useDedicatedNodes(t, runtime, numRanks)
+	f := newFixture(t, runtime, withBackoffLimit(0))
+	_, pods := f.waitForAttempt(1)
+	drained := pods[1].Spec.NodeName
+	patchNode(t, drained, `{"spec": {"unschedulable": true}}`)
+	f.evict(pods[1], exit{code: 143})
+
+	for attempt := int32(2); attempt <= 3; attempt++ {
+		var unscheduled []*corev1.Pod
+		f.waitFor("an unschedulable pod", func(s *trainer.TrainJobStatus) bool {
+			unscheduled = f.pods(func(pod *corev1.Pod) bool {
+				return attemptLabel(pod) == int(attempt) && pod.Spec.NodeName == ""
+			})
+			return len(unscheduled) == 1 && s.BlockedBy != nil && s.BlockedBy.Name == unscheduled[0].Name
+		})
+		kubelet.exitContainer(f.waitForPods(1)[0], mainContainer, rendezvousTimeout)
+
+		status := f.waitFor("a restart", func(s *trainer.TrainJobStatus) bool { return s.Restarts == attempt })
+		t.Log(status.Message)
+		expectFailure(t, status, trainer.CategorySuspectedDisruption, trainer.FailurePodNotStarted, unscheduled[0])
+		expectAvoidedNodes(t, status)
+	}
+
+	patchNode(t, drained, `{"spec": {"unschedulable": false}}`)
+	f.waitForAttempt(4)
+	expectCounts(t, f.complete(), 3, 0)
+}
+
+// The scheduler favors the nodes that have the image, so it returns to a broken one unless the pods avoid it.
+func TestSpareNodeWithoutImage(t *testing.T) {
+	t.Parallel()
+	startFailed := &event{
+		name:     "the container cannot start",
+		exit:     exit{code: 128, reason: "StartError", log: "failed to create containerd task: error running prestart hook #0"},
+		category: trainer.CategoryError,
+	}
+
+	for _, e := range []*event{gpuFailed, startFailed} {
+		t.Run(e.name, func(t *testing.T) {
+			t.Parallel()
+			runtime := bundledRuntime(t, torchRuntime)
+			nodes := useDedicatedNodes(t, runtime, numRanks+1)
+			broken := nodes[0]
+
+			// The score of an image shrinks with the share of nodes that lack it. This size has the highest score regardless.
+			image := "example.com/" + broken + ":v1"
+			trainingPodTemplates(runtime)[0].Spec.Containers[0].Image = image
+			for _, node := range nodes[:numRanks] {
+				patchNode(t, node, fmt.Sprintf(`{"status": {"images": [{"names": [%q], "sizeBytes": %d}]}}`, image, int64(1)<<40), "status")
+			}
+
+			f := newFixture(t, runtime)
+			_, pods := f.waitForAttempt(1)
+			victim := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.Spec.NodeName == broken })
+			if victim < 0 {
+				t.Fatal("the scheduler did not favor the nodes that have the image")
+			}
+			kubelet.exitContainer(pods[victim], mainContainer, e.exit)
+
+			status, pods := f.waitForAttempt(2)
+			expectAvoidedNodes(t, status, broken)
+			expectNotOnNodes(t, pods, broken)
+			f.waitForWarning(controller.EventNodeAvoided, broken)
+			expectCounts(t, f.complete(), 1, e.countedFailures())
+		})
+	}
+}
+
+// A kubelet rejects a pod if the scheduler was quicker to notice that the previous pod has ended.
+func TestOneRejectionInFullCluster(t *testing.T) {
+	t.Parallel()
+	runtime := bundledRuntime(t, torchRuntime)
+	nodes := useDedicatedNodes(t, runtime, numRanks)
+	var hasRejected atomic.Bool
+	f := newEmptyFixture(t, behavior{
+		rejects:   func(pod *corev1.Pod) bool { return pod.Spec.NodeName == nodes[0] && !hasRejected.Swap(true) },
+		rejection: outOfCPU,
+	})
+	f.createTrainJob(runtime, withBackoffLimit(0))
+
+	status, _ := f.waitForAttempt(2)
+	expectAvoidedNodes(t, status, nodes[0])
+	expectCounts(t, f.complete(), 1, 0)
+}
+
+// JobSet's pod affinity ties the next attempt to the rack of the lost pod, where it no longer fits.
+func TestLostNodeWithExclusiveTopology(t *testing.T) {
+	t.Parallel()
+	const rackLabel = "trainjob.test/rack"
+	runtime := bundledRuntime(t, torchRuntime)
+	runtime.Spec.Template.Annotations = map[string]string{jobset.ExclusiveKey: rackLabel}
+	for i, node := range useDedicatedNodes(t, runtime, 2*numRanks) {
+		patchNode(t, node, fmt.Sprintf(`{"metadata": {"labels": {%q: "rack-%d"}}}`, rackLabel, i/numRanks))
+	}
+	f := newFixture(t, runtime)
+	waitFor := func(description string, condition func(*trainer.TrainJobStatus) bool) *trainer.TrainJobStatus {
+		return f.waitFor(description, func(s *trainer.TrainJobStatus) bool {
+			if s.BlockedBy != nil && s.BlockedBy.Reason == trainer.ReasonCreationFailed {
+				t.Fatalf("JobSet's routine rejection of a follower pod is reported as a failure: %s", s.Message)
+			}
+			return condition(s)
+		})
+	}
+	waitFor("Running", func(s *trainer.TrainJobStatus) bool { return s.State == trainer.TrainJobRunning })
+	lost := f.waitForPods(numRanks)[1]
+
+	kubelet.disconnect(lost.Spec.NodeName)
+	waitFor("the pods of the next attempt", func(*trainer.TrainJobStatus) bool {
+		return len(f.pods(func(pod *corev1.Pod) bool { return attemptLabel(pod) == 2 })) == numRanks
+	})
+	status := waitFor("the other rack, or a message with the lost pod and the fix", func(s *trainer.TrainJobStatus) bool {
+		explained := s.BlockedBy != nil && s.BlockedBy.Name == lost.Name && strings.Contains(s.Message, "out-of-service")
+		return explained || s.State == trainer.TrainJobRunning
+	})
+	t.Log(status.Message)
+
+	kubelet.reconnect(lost.Spec.NodeName)
+	f.waitForAttempt(2)
+	expectCounts(t, f.complete(), 1, 0)
+}
+
+func TestPatchedToleration(t *testing.T) {
+	t.Parallel()
+	runtime := bundledRuntime(t, torchRuntime)
+	useDedicatedNodes(t, runtime, numRanks+1)
+
+	// JobSet merges the tolerations of a suspended Job with those of the template when it resumes.
+	f := newFixture(t, runtime, builders.Suspend(true))
+	f.waitForSuspended()
+	env.PatchTrainJob(t, f.namespace, jobName, `{"spec": {"suspend": false, "runtimePatches": [{"manager": "example.com/patient",
+		"trainingRuntimeSpec": {"template": {"spec": {"replicatedJobs": [{"name": "node", "template": {"spec": {"template": {"spec": {
+		"tolerations": [{"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 1800}]
+		}}}}}]}}}}]}}`)
+	_, pods := f.waitForAttempt(1)
+
+	node := pods[1].Spec.NodeName
+	kubelet.disconnect(node)
+	f.waitFor("a message that names the node", func(s *trainer.TrainJobStatus) bool { return strings.Contains(s.Message, node) })
+	harness.Consistently(t, 75*time.Second, func() string {
+		if pod := current(pods[1]); pod == nil || pod.DeletionTimestamp != nil {
+			return fmt.Sprintf("the pod was evicted despite its tolerations %v", pods[1].Spec.Tolerations)
+		}
+		return ""
+	})
+	expectCounts(t, f.status(), 0, 0)
+}
