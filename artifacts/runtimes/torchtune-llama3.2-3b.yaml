@@ -87,6 +87,11 @@ spec:
           spec:
             backoffLimit: 0
             template:
+              metadata:
+                # Ask node autoscalers not to interrupt training to consolidate nodes.
+                annotations:
+                  cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                  karpenter.sh/do-not-disrupt: "true"
               spec:
                 restartPolicy: Never
                 containers:

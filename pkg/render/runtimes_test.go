@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
@@ -194,4 +195,27 @@ func hasSharedMemory(pod *corev1.PodSpec, container corev1.Container) bool {
 			return volume.Name == mount.Name && volume.EmptyDir != nil && volume.EmptyDir.Medium == corev1.StorageMediumMemory
 		})
 	})
+}
+
+func TestDefaultRuntimeConsolidation(t *testing.T) {
+	const karpenter, autoscaler = "karpenter.sh/do-not-disrupt", "cluster-autoscaler.kubernetes.io/safe-to-evict"
+	allow := trainer.PodTemplatePatch{Metadata: &metav1.ObjectMeta{Annotations: map[string]string{karpenter: "false", autoscaler: "true"}}}
+	twoNodes := withTrainer(trainer.Trainer{NumNodes: new(int32(2)), Command: []string{"train"}})
+
+	for _, name := range yamlFiles(t, defaultRuntimes) {
+		runtime := loadRuntime(t, trainJob(), name)
+		for i, rjob := range mustRender(t, trainJob(twoNodes), runtime).JobSet.Spec.ReplicatedJobs {
+			if strings.HasSuffix(rjob.Name, "-initializer") {
+				continue
+			}
+			if got := rjob.Template.Spec.Template.Annotations; got[karpenter] != "true" || got[autoscaler] != "false" {
+				t.Errorf("%s: the pods of %s have annotations %v, want them to prevent consolidation", name, rjob.Name, got)
+			}
+
+			patched := mustRender(t, trainJob(twoNodes, withPodPatch(rjob.Name, allow)), runtime).JobSet.Spec.ReplicatedJobs[i]
+			if got := patched.Template.Spec.Template.Annotations; got[karpenter] != "false" || got[autoscaler] != "true" {
+				t.Errorf("%s: the patched pods of %s have annotations %v, want them to allow consolidation", name, rjob.Name, got)
+			}
+		}
+	}
 }

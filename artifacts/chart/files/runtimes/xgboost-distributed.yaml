@@ -26,6 +26,11 @@ spec:
           spec:
             backoffLimit: 0
             template:
+              metadata:
+                # Ask node autoscalers not to interrupt training to consolidate nodes.
+                annotations:
+                  cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                  karpenter.sh/do-not-disrupt: "true"
               spec:
                 restartPolicy: Never
                 # Leave an unresponsive node after one minute instead of five.

@@ -56,6 +56,8 @@ JobSet:
           template:
             metadata:
               annotations:
+                cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                karpenter.sh/do-not-disrupt: "true"
                 trainer.kubeflow.org/first-index: "0"
               labels:
                 trainer.kubeflow.org/attempt: "1"

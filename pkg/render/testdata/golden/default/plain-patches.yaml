@@ -33,6 +33,9 @@ JobSet:
           parallelism: 1
           template:
             metadata:
+              annotations:
+                cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                karpenter.sh/do-not-disrupt: "true"
               labels:
                 kueue.x-k8s.io/podset: node
                 trainer.kubeflow.org/attempt: "1"
@@ -58,6 +61,8 @@ JobSet:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
               tolerations:
+              - key: nvidia.com/gpu
+                operator: Exists
               - effect: NoExecute
                 key: node.kubernetes.io/unreachable
                 operator: Exists
@@ -66,8 +71,6 @@ JobSet:
                 key: node.kubernetes.io/not-ready
                 operator: Exists
                 tolerationSeconds: 60
-              - key: nvidia.com/gpu
-                operator: Exists
               volumes:
               - emptyDir: {}
                 name: scratch

@@ -35,6 +35,9 @@ JobSet:
           parallelism: 1
           template:
             metadata:
+              annotations:
+                cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                karpenter.sh/do-not-disrupt: "true"
               labels:
                 trainer.kubeflow.org/attempt: "1"
             spec:

@@ -44,6 +44,9 @@ JobSet:
             - succeededIndexes: "0"
           template:
             metadata:
+              annotations:
+                cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                karpenter.sh/do-not-disrupt: "true"
               labels:
                 trainer.kubeflow.org/attempt: "1"
             spec:

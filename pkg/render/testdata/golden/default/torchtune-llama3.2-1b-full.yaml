@@ -95,7 +95,10 @@ JobSet:
           completions: 1
           parallelism: 1
           template:
-            metadata: {}
+            metadata:
+              annotations:
+                cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                karpenter.sh/do-not-disrupt: "true"
             spec:
               containers:
               - args:

@@ -94,6 +94,9 @@ JobSet:
           parallelism: 1
           template:
             metadata:
+              annotations:
+                cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                karpenter.sh/do-not-disrupt: "true"
               labels:
                 kueue.x-k8s.io/podset: node
             spec:

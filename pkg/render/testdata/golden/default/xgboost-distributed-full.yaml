@@ -34,6 +34,9 @@ JobSet:
           parallelism: 8
           template:
             metadata:
+              annotations:
+                cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                karpenter.sh/do-not-disrupt: "true"
               labels:
                 trainer.kubeflow.org/attempt: "1"
             spec:
