@@ -42,7 +42,9 @@ func IndexWithDefaults(pod *corev1.Pod, firstIndexes map[string]int32) int32 {
 		return -1
 	}
 
-	return int32(min(first+replica*max(parseMetadataInt(pod, trainer.AnnotationNodesPerReplica), 0)+index, math.MaxInt32))
+	podsPerReplica := max(parseMetadataInt(pod, trainer.AnnotationNodesPerReplica), 0)
+
+	return int32(min(first+replica*podsPerReplica+index, math.MaxInt32))
 }
 
 // Position returns the index of a pod's Job within its replicated job, and the pod's completion index (-1 if unset).
@@ -85,7 +87,11 @@ func (j *Job) MayHaveCompleted(index int32) bool {
 		from, to, _ := strings.Cut(interval, "-")
 		first, firstErr := strconv.Atoi(from)
 		last, lastErr := strconv.Atoi(cmp.Or(to, from))
-		if firstErr == nil && lastErr == nil && first <= completion && completion <= last {
+		if firstErr != nil || lastErr != nil {
+			continue
+		}
+
+		if first <= completion && completion <= last {
 			return true
 		}
 	}

@@ -79,6 +79,7 @@ func preflightReport(pod *corev1.Pod) *Report {
 
 	parsed, err := report.Parse([]byte(terminated.Message))
 	podStopped := pod.DeletionTimestamp != nil || getPodCondition(pod, corev1.DisruptionTarget).Status == corev1.ConditionTrue
+
 	switch {
 	case err == nil && validReasonRegexp.MatchString(parsed.Reason):
 		r.copyResult(&parsed)
@@ -113,10 +114,12 @@ func (r *Report) copyResult(parsed *report.Report) {
 		r.PeerFailed = parsed.Scope == report.ScopePeer
 		r.GroupFailed = parsed.Scope == report.ScopeGroup
 		r.FaultyIndexes = slices.Clone(parsed.FaultyIndexes[:min(len(parsed.FaultyIndexes), report.MaxFaultyIndexes)])
+
 		// A node fault can also make another check fail with a more severe outcome.
-		r.NodeFault = parsed.Scope == report.ScopeNode || slices.ContainsFunc(parsed.Checks, func(check report.Check) bool {
+		anyNodeFault := slices.ContainsFunc(parsed.Checks, func(check report.Check) bool {
 			return check.Scope == report.ScopeNode && check.Outcome.WorseThan(report.Warning)
 		})
+		r.NodeFault = parsed.Scope == report.ScopeNode || anyNodeFault
 	case parsed.Outcome.WorseThan(report.Pass):
 		r.Outcome = report.Warning // A check failed, but training continues.
 	case parsed.Outcome == report.Skipped:
@@ -170,7 +173,6 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	slices.SortFunc(pods, func(a, b *Pod) int {
 		return cmp.Or(cmp.Compare(a.Index, b.Index), b.CreationTimestamp.Compare(a.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 	})
-
 	pods = slices.CompactFunc(pods, func(a, b *Pod) bool {
 		sameIndex := a.Index >= 0 && a.Index == b.Index
 		return sameIndex || a.Name == b.Name
@@ -217,10 +219,13 @@ func compareSeverity(a, b *Pod) int {
 	switch {
 	case x.Outcome.WorseThan(y.Outcome):
 		return -1
-	case y.Outcome.WorseThan(x.Outcome), x.PeerFailed && !y.PeerFailed:
+	case y.Outcome.WorseThan(x.Outcome):
+		return 1
+	case x.PeerFailed && !y.PeerFailed:
 		return 1
 	case y.PeerFailed && !x.PeerFailed:
 		return -1
 	}
-	return cmp.Or(a.Preflight.Time.Compare(b.Preflight.Time), cmp.Compare(a.Name, b.Name))
+
+	return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(a.Name, b.Name))
 }

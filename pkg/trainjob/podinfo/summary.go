@@ -65,8 +65,10 @@ func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now 
 	current := job.Status.BlockedBy
 	blocker, blockerDelay := findBlocker(job, js, children, now)
 	gracePeriod := BlockerGracePeriod - trainjob.TimeInState(job, now)
+
 	switch {
 	case blocker == nil:
+		// Nothing blocks the pods.
 	case current != nil && isSameBlocker(current, blocker):
 		summary.BlockedBy = current
 	case current == nil && gracePeriod > 0:
@@ -172,8 +174,11 @@ func CountPods(js *jobset.JobSet, children Children, now time.Time) trainjob.Pod
 
 	attempt := trainjob.JobSetAttempt(js)
 	for _, pod := range children.Pods {
+		if pod.Attempt != attempt || !pod.DeletionTimestamp.IsZero() {
+			continue
+		}
+
 		switch {
-		case pod.Attempt != attempt || !pod.DeletionTimestamp.IsZero():
 		case pod.IsInterrupted():
 			summary.Interrupted.Insert(pod.ReplicatedJob)
 		case pod.Succeeded:
@@ -225,6 +230,8 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 		return nil
 	}
 
+	wasBlocked := current != nil && current.Kind == trainer.BlockerKindJobSet
+
 	var blocker *trainer.Blocker
 	if event := children.Events[js.UID]; event != nil {
 		// The JobSet controller joins the per-Job errors in random order. Sort them and use the first one to keep the
@@ -238,11 +245,16 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 			Message: fmt.Sprintf("JobSet %q cannot create resources (%s): %s. %s", js.Name, event.Reason, firstError, hint),
 			Time:    metav1.NewTime(event.Time),
 		}
-	} else if current != nil && current.Kind == trainer.BlockerKindJobSet && !current.Time.Before(&js.CreationTimestamp) {
+	} else if wasBlocked && !current.Time.Before(&js.CreationTimestamp) {
 		blocker = current
 	}
 
-	if blocker == nil || slices.ContainsFunc(children.Jobs, func(job *Job) bool { return job.CreationTimestamp.After(blocker.Time.Time) }) {
+	if blocker == nil {
+		return nil
+	}
+
+	jobCreatedSince := slices.ContainsFunc(children.Jobs, func(job *Job) bool { return job.CreationTimestamp.After(blocker.Time.Time) })
+	if jobCreatedSince {
 		return nil
 	}
 
@@ -359,7 +371,11 @@ func newestPod(pods []waitingPod) waitingPod {
 }
 
 func (p waitingPod) blocker(namespace, predicate string) *trainer.Blocker {
-	hint := cmp.Or(p.Hint, fmt.Sprintf("Check the pod's events: kubectl describe pod -n %s %s", namespace, p.name))
+	hint := p.Hint
+	if hint == "" {
+		hint = fmt.Sprintf("Check the pod's events: kubectl describe pod -n %s %s", namespace, p.name)
+	}
+
 	return &trainer.Blocker{
 		Reason:  p.Reason,
 		Kind:    trainer.BlockerKindPod,
@@ -379,6 +395,9 @@ var volatileRegexp = regexp.MustCompile(`\b[0-9]+[/ ]|\b[0-9a-f]{64}\b|:[0-9]+->
 
 // isSameBlocker reports whether two blockers differ only in details that do not justify a status update.
 func isSameBlocker(a, b *trainer.Blocker) bool {
-	return a.Reason == b.Reason && a.Name == b.Name &&
-		volatileRegexp.ReplaceAllLiteralString(a.Message, "") == volatileRegexp.ReplaceAllLiteralString(b.Message, "")
+	if a.Reason != b.Reason || a.Name != b.Name {
+		return false
+	}
+
+	return volatileRegexp.ReplaceAllLiteralString(a.Message, "") == volatileRegexp.ReplaceAllLiteralString(b.Message, "")
 }

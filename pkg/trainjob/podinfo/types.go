@@ -114,6 +114,7 @@ type Lingering struct {
 func FromPod(pod *corev1.Pod) *Pod {
 	preflight := preflightReport(pod) // The report is masked after it is parsed, because masking can corrupt JSON.
 	pod = maskMessages(pod)
+
 	info := &Pod{
 		Identity:            identityFromMeta(&pod.ObjectMeta),
 		Member:              memberFromLabels(pod.Labels),
@@ -153,6 +154,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 	if c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
 		info.Preemption = textutil.FirstLine(c.Message)
 	}
+
 	return info
 }
 
@@ -165,6 +167,7 @@ func (p *Pod) Identify(failure trainer.Failure) *trainer.Failure {
 	if p.Index >= 0 {
 		failure.Index = new(p.Index)
 	}
+
 	return &failure
 }
 
@@ -267,7 +270,8 @@ func FromJob(job *batchv1.Job) *Job {
 	if job.Spec.Completions != nil {
 		wanted = min(wanted, *job.Spec.Completions-info.Succeeded)
 	}
-	info.MissingPods = job.Status.Active < wanted && !info.Suspended && !info.Finished && job.DeletionTimestamp.IsZero()
+	shouldRun := !info.Suspended && !info.Finished && job.DeletionTimestamp.IsZero()
+	info.MissingPods = shouldRun && job.Status.Active < wanted
 
 	return info
 }

@@ -61,10 +61,13 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 
 	for i := range pod.Status.InitContainerStatuses {
 		status := &pod.Status.InitContainerStatuses[i]
-		switch terminated := status.State.Terminated; {
+		terminated := status.State.Terminated
+		isInitializing := status.State.Running != nil && pod.Status.Phase != corev1.PodRunning
+
+		switch {
 		case hasStartError(status):
 			return getContainerWaitingState(pod, status)
-		case status.State.Running != nil && pod.Status.Phase != corev1.PodRunning && !isSidecar(pod, status.Name):
+		case isInitializing && !isSidecar(pod, status.Name):
 			return &Waiting{
 				Reason:   trainer.ReasonInitContainerRunning,
 				Message:  fmt.Sprintf("init container %q (%d of %d) is running", status.Name, i+1, len(pod.Status.InitContainerStatuses)),
@@ -117,21 +120,25 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 	}
 
 	for _, c := range pod.Status.Conditions {
-		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
-			// Keep only the first sentence. The rest of the message reports that preemption is not helpful.
-			cause, _, _ := strings.Cut(textutil.FirstLine(c.Message), ". ")
-			if c.Reason == "Schedulable" { // Volcano reports this for the pods of a gang that fit, while others do not.
-				return &Waiting{
-					Reason:   corev1.PodReasonUnschedulable,
-					Message:  "the other pods of its gang do not fit",
-					Expected: true,
-				}
-			}
+		if c.Type != corev1.PodScheduled || c.Status != corev1.ConditionFalse {
+			continue
+		}
+
+		if c.Reason == "Schedulable" { // Volcano reports this for the pods of a gang that fit, while others do not.
 			return &Waiting{
-				Reason:  cmp.Or(validReasonRegexp.FindString(c.Reason), corev1.PodReasonUnschedulable),
-				Message: strings.TrimSuffix(cause, "."),
-				Hint:    findHint(cause, schedulingHints),
+				Reason:   corev1.PodReasonUnschedulable,
+				Message:  "the other pods of its gang do not fit",
+				Expected: true,
 			}
+		}
+
+		// Keep only the first sentence. The rest of the message reports that preemption is not helpful.
+		cause, _, _ := strings.Cut(textutil.FirstLine(c.Message), ". ")
+
+		return &Waiting{
+			Reason:  validReasonOr(c.Reason, corev1.PodReasonUnschedulable),
+			Message: strings.TrimSuffix(cause, "."),
+			Hint:    findHint(cause, schedulingHints),
 		}
 	}
 
@@ -145,8 +152,9 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 
 // getContainerWaitingState describes a container that the kubelet cannot start.
 func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiting {
-	waiting := &Waiting{Reason: cmp.Or(validReasonRegexp.FindString(status.State.Waiting.Reason), trainer.FailureStartError)}
+	waiting := &Waiting{Reason: validReasonOr(status.State.Waiting.Reason, trainer.FailureStartError)}
 	detail := textutil.FirstLine(status.State.Waiting.Message)
+
 	switch last := status.LastTerminationState.Terminated; {
 	case slices.Contains(imageReasons, waiting.Reason):
 		// During backoff, the kubelet adds a prefix to the last pull error. Drop the prefix to keep the message stable.
@@ -160,7 +168,6 @@ func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *
 		waiting.Message = fmt.Sprintf("container %q cannot pull image %s: %s",
 			status.Name, textutil.FirstLine(status.Image), cmp.Or(detail, waiting.Reason))
 		waiting.Hint = "Verify that the image exists and can be pulled, or recreate the TrainJob with another image."
-
 		if waiting.Reason == reasonInvalidImage {
 			waiting.Hint = "Recreate the TrainJob with a valid image name."
 		}
@@ -177,9 +184,20 @@ func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *
 	return waiting
 }
 
+// validReasonOr returns reason if it is safe to use in a condition, and fallback otherwise.
+func validReasonOr(reason, fallback string) string {
+	if validReasonRegexp.MatchString(reason) {
+		return reason
+	}
+	return fallback
+}
+
 func hasStartError(status *corev1.ContainerStatus) bool {
 	waiting := status.State.Waiting
-	return waiting != nil && waiting.Reason != "" && waiting.Reason != reasonInitializing && waiting.Reason != reasonCreating
+	if waiting == nil || waiting.Reason == "" {
+		return false
+	}
+	return waiting.Reason != reasonInitializing && waiting.Reason != reasonCreating
 }
 
 func isSidecar(pod *corev1.Pod, name string) bool {
@@ -190,10 +208,13 @@ func isSidecar(pod *corev1.Pod, name string) bool {
 
 func describeExit(container string, terminated *corev1.ContainerStateTerminated) string {
 	text := fmt.Sprintf("container %q exited with code %d", container, terminated.ExitCode)
+
 	// A JSON message, such as a preflight report, is not human-readable.
-	if message := trainjob.ErrorLine(terminated.Message); message != "" && !strings.HasPrefix(strings.TrimSpace(terminated.Message), "{") {
+	isJSON := strings.HasPrefix(strings.TrimSpace(terminated.Message), "{")
+	if message := trainjob.ErrorLine(terminated.Message); message != "" && !isJSON {
 		text += " (" + message + ")"
 	}
+
 	return text
 }
 
