@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -58,7 +57,12 @@ type stall struct {
 // findStall returns a stall once a symptom has lasted for half of the progress deadline, or nil.
 func (a *attempt) findStall() *stall {
 	trainingStarted := a.status.Training != nil && trainjob.IsSameAttempt(a.status, a.JobSet, a.counts)
-	if !trainingStarted || !trainjob.JobSetActive(a.JobSet) || a.stopping() || a.firstFailedJob != nil || a.trainingFinished() {
+	if !trainingStarted || !trainjob.JobSetActive(a.JobSet) {
+		return nil
+	}
+
+	isEnding := a.stopping() || a.firstFailedJob != nil || a.trainingFinished()
+	if isEnding {
 		return nil
 	}
 
@@ -71,16 +75,20 @@ func (a *attempt) findStall() *stall {
 		found.cause.Time = silence.cause.Time
 		found.timerStart = silence.timerStart
 	}
-
 	if found == nil {
 		return nil
 	}
 
-	// A progress server outage postpones the deadline, but does not clear a stall that is already in the status.
 	deadline := trainjob.ProgressDeadline(a.Job)
+	threshold := defaultStallThreshold
+	if deadline != 0 {
+		threshold = deadline / 2
+	}
+
+	// A progress server outage postpones the deadline, but does not clear a stall that is already in the status.
 	current := a.status.GetStall()
 	reported := current != nil && current.Since.Equal(&found.cause.Time)
-	if !reported && !a.reached(found.timerStart.Add(cmp.Or(deadline/2, defaultStallThreshold))) {
+	if !reported && !a.reached(found.timerStart.Add(threshold)) {
 		return nil
 	}
 
@@ -143,10 +151,13 @@ func (a *attempt) trainingPodsReady() bool {
 		if a.status.Elastic != nil {
 			required = min(required, a.status.Elastic.MinNodes)
 		}
-		if a.training[rjob.Name] && a.counts.Ready[rjob.Name]+a.counts.Succeeded[rjob.Name] < required {
+
+		working := a.counts.Ready[rjob.Name] + a.counts.Succeeded[rjob.Name]
+		if a.training[rjob.Name] && working < required {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -156,13 +167,16 @@ func (a *attempt) findUnreadyPod() *podinfo.Pod {
 	for _, pod := range a.pods {
 		switch {
 		case !a.training[pod.ReplicatedJob] || pod.Ready || pod.Succeeded:
-		case pod.Terminated && !pod.IsInterrupted(): // Its Job replaces it.
+			continue
+		case pod.Terminated && !pod.IsInterrupted():
+			continue // Its Job replaces it.
 		case pod.NodeNotReady():
 			return pod
 		case unready == nil:
 			unready = pod
 		}
 	}
+
 	return unready
 }
 
@@ -177,6 +191,7 @@ func describeUnreadyPod(pod *podinfo.Pod) string {
 	case pod.Waiting != nil && !pod.Waiting.Expected:
 		return pod.Waiting.Message
 	}
+
 	return "the pod is not ready"
 }
 
@@ -188,8 +203,10 @@ func (a *attempt) noProgress() *symptom {
 	if !canReport || a.status.LastProgressTime == nil || trainjob.ProgressDeadline(a.Job) == 0 {
 		return nil
 	}
+
 	since := trainjob.LatestTime(a.status.LastProgressTime.Time, readyTime)
 	message := "the training code has not reported progress since " + since.UTC().Format(time.RFC3339)
+
 	return &symptom{cause: a.newStallCause(trainer.StallNoProgress, message, since), timerStart: a.silenceStart(since)}
 }
 
@@ -201,5 +218,6 @@ func (a *attempt) silenceStart(lastActivity time.Time) time.Time {
 	for _, outage := range a.ProgressServer.Outages {
 		paused += max(0, outage.End.Sub(trainjob.LatestTime(outage.Start, since)))
 	}
+
 	return since.Add(paused + a.ProgressServer.MaxReportDelay)
 }

@@ -134,7 +134,8 @@ func (a *attempt) complete() trainjob.Decision {
 // hasUnknownResult reports whether a needed pod still appears to run although its Job has succeeded. The pod cache is then
 // stale, and may yet show that the pod was interrupted.
 func (a *attempt) hasUnknownResult(pod *podinfo.Pod) bool {
-	if pod.Terminated || pod.Succeeded || pod.DeletionTimestamp != nil || !a.isNeeded(pod.Identify(trainer.Failure{})) {
+	hasStopped := pod.Terminated || pod.Succeeded || pod.DeletionTimestamp != nil
+	if hasStopped || !a.isNeeded(pod.Identify(trainer.Failure{})) {
 		return false
 	}
 
