@@ -69,6 +69,7 @@ func IsSameAttempt(status *trainer.TrainJobStatus, js *jobset.JobSet, pods PodSu
 	if js == nil || JobSetSuspended(js) || AttemptEnded(status, js) {
 		return false
 	}
+
 	if training := status.Training; training != nil {
 		return training.Attempt == JobSetAttempt(js) && !training.ReadyTime.Time.Before(pods.Start)
 	}
@@ -79,20 +80,28 @@ func IsSameAttempt(status *trainer.TrainJobStatus, js *jobset.JobSet, pods PodSu
 // when it completes, so that time spent in initializers or later Jobs does not count as a stall.
 func nextTraining(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.TrainingStatus {
 	rjob, s := trainerJob(observed.JobSet, next)
-	training := next.Training.DeepCopy()
-	switch {
-	case !isActiveState(next.State) || s.Succeeded >= rjob.Replicas:
+	if !isActiveState(next.State) || s.Succeeded >= rjob.Replicas {
 		return nil
-	case training == nil && next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0:
-		// The control plane's clock may be ahead of the local clock.
-		readyTime := metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))
-		training = &trainer.TrainingStatus{Attempt: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
 	}
-	return training
+	if next.Training != nil {
+		return next.Training.DeepCopy()
+	}
+
+	isReady := next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0
+	if !isReady {
+		return nil
+	}
+
+	// The control plane's clock may be ahead of the local clock.
+	readyTime := metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))
+
+	return &trainer.TrainingStatus{Attempt: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
 }
 
 // HasWorkerHook reports whether the training containers of a JobSet have the worker hook.
-func HasWorkerHook(js *jobset.JobSet) bool { return js.Annotations[trainer.AnnotationWorkerHook] != "" }
+func HasWorkerHook(js *jobset.JobSet) bool {
+	return js.Annotations[trainer.AnnotationWorkerHook] != ""
+}
 
 // isActiveState reports whether a TrainJob in the given state runs its pods or is trying to.
 func isActiveState(state trainer.TrainJobState) bool {

@@ -71,10 +71,13 @@ func IsDelegated(job *trainer.TrainJob) bool {
 	if !UsesExternalRuntime(job) {
 		return false
 	}
-	return job.Status.StartTime != nil || isExternalState(job.Status.State, job.Status.Reason) ||
-		slices.ContainsFunc(job.Status.Conditions, func(c metav1.Condition) bool {
-			return c.Status == metav1.ConditionTrue && isExternalState(trainer.TrainJobState(c.Type), c.Reason)
-		})
+	if job.Status.StartTime != nil || isExternalState(job.Status.State, job.Status.Reason) {
+		return true
+	}
+
+	return slices.ContainsFunc(job.Status.Conditions, func(c metav1.Condition) bool {
+		return c.Status == metav1.ConditionTrue && isExternalState(trainer.TrainJobState(c.Type), c.Reason)
+	})
 }
 
 // isExternalState reports whether the state and reason were set by an external controller. It returns false for the

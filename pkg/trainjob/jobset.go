@@ -75,6 +75,7 @@ func ElasticBounds(js *jobset.JobSet) (minNodes, maxNodes int32, ok bool) {
 	if js == nil || js.Annotations[AnnotationElasticNodes] == "" {
 		return 0, 0, false
 	}
+
 	_, err := fmt.Sscanf(js.Annotations[AnnotationElasticNodes], "%d:%d", &minNodes, &maxNodes)
 	return minNodes, maxNodes, err == nil
 }
@@ -82,7 +83,10 @@ func ElasticBounds(js *jobset.JobSet) (minNodes, maxNodes int32, ok bool) {
 // IsTrainingJob reports whether a replicated job runs training pods. This is true for the trainer job and for the MPI
 // launcher and workers, which Kubeflow Trainer identifies by name.
 func IsTrainingJob(rjob *jobset.ReplicatedJob) bool {
-	return rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer || rjob.Name == "launcher" || rjob.Name == "node"
+	isTrainer := rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer
+	hasMPIName := rjob.Name == "launcher" || rjob.Name == "node"
+
+	return isTrainer || hasMPIName
 }
 
 // TrainingJobs returns the names of the replicated jobs that run training pods.

@@ -15,6 +15,7 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 	var next []trainer.JobStatus
 	current := job.Status.JobsStatus
 	js := observed.JobSet
+
 	if js == nil || len(js.Status.ReplicatedJobsStatus) == 0 {
 		for _, s := range current {
 			remaining := trainer.JobStatus{Name: s.Name}
@@ -51,8 +52,8 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 	for i, s := range current {
 		position[s.Name] = i - len(current)
 	}
-
 	slices.SortStableFunc(next, func(a, b trainer.JobStatus) int { return position[a.Name] - position[b.Name] })
+
 	return next
 }
 

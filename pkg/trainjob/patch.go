@@ -18,6 +18,7 @@ func StatusPatch(job *trainer.TrainJob, next *trainer.TrainJobStatus) ([]byte, e
 	if err != nil {
 		return nil, fmt.Errorf("failed to encode the current status: %w", err)
 	}
+
 	after, err := json.Marshal(next)
 	if err != nil {
 		return nil, fmt.Errorf("failed to encode the next status: %w", err)
@@ -25,10 +26,13 @@ func StatusPatch(job *trainer.TrainJob, next *trainer.TrainJobStatus) ([]byte, e
 	if string(before) == string(after) {
 		return nil, nil
 	}
+
 	patch := mergePatch(before, after)
-	if fields, ok := patch.(map[string]any); ok && job.Status.State == "" && next.State != "" {
+	isFirstState := job.Status.State == "" && next.State != ""
+	if fields, ok := patch.(map[string]any); ok && isFirstState {
 		fields["restarts"] = next.Restarts // Store a zero, so that kubectl get shows it.
 	}
+
 	return json.Marshal(map[string]any{
 		"metadata": map[string]any{"resourceVersion": job.ResourceVersion, "uid": job.UID},
 		"status":   patch,
@@ -39,19 +43,27 @@ func StatusPatch(job *trainer.TrainJob, next *trainer.TrainJobStatus) ([]byte, e
 // object, it returns the new value.
 func mergePatch(before, after json.RawMessage) any {
 	var oldFields, newFields map[string]json.RawMessage
-	if json.Unmarshal(before, &oldFields) != nil || json.Unmarshal(after, &newFields) != nil || oldFields == nil || newFields == nil {
+	oldErr := json.Unmarshal(before, &oldFields)
+	newErr := json.Unmarshal(after, &newFields)
+
+	wasObject := oldErr == nil && oldFields != nil
+	isObject := newErr == nil && newFields != nil
+	if !wasObject || !isObject {
 		return after
 	}
+
 	patch := map[string]any{}
 	for name, value := range newFields {
 		if string(oldFields[name]) != string(value) {
 			patch[name] = mergePatch(oldFields[name], value)
 		}
 	}
+
 	for name := range oldFields {
 		if _, kept := newFields[name]; !kept {
 			patch[name] = nil
 		}
 	}
+
 	return patch
 }

@@ -30,10 +30,12 @@ func Limits(job *trainer.TrainJob) trainer.LifecycleLimits {
 		}
 		return limits
 	}
+
 	limits := *job.Status.Lifecycle
 	if limits.BackoffLimit != nil {
 		limits.BackoffLimit = cmp.Or(job.Spec.BackoffLimit, limits.BackoffLimit)
 	}
+
 	return limits
 }
 
@@ -44,6 +46,7 @@ func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.Tr
 	if policy == nil || job.Status.RuntimeSnapshot != nil {
 		return job
 	}
+
 	own := Limits(job)
 	defaulted := *job
 	defaulted.Status.Lifecycle = &trainer.LifecycleLimits{
@@ -53,13 +56,15 @@ func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.Tr
 		ProgressDeadlineSeconds: cmp.Or(own.ProgressDeadlineSeconds, policy.ProgressDeadlineSeconds),
 		BackoffLimit:            cmp.Or(own.BackoffLimit, policy.BackoffLimit),
 	}
+
 	return &defaulted
 }
 
 // deadlineFrom returns what the TrainJob's deadline counts from. defaultFrom is the controller's setting, which applies only
 // to a new TrainJob until the first sync records it. Clients pass "".
 func deadlineFrom(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom) trainer.DeadlineFrom {
-	return cmp.Or(Limits(job).ActiveDeadlineFrom, defaultFrom, trainer.DeadlineFromCreation)
+	recorded := Limits(job).ActiveDeadlineFrom
+	return cmp.Or(recorded, defaultFrom, trainer.DeadlineFromCreation)
 }
 
 // Deadline returns when the active deadline (KEP-2899) expires. It returns false if the
@@ -70,8 +75,11 @@ func Deadline(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now time.
 	if seconds == nil || IsFinished(job) || paused {
 		return time.Time{}, false
 	}
+
 	start, _ := DeadlineStart(job, defaultFrom, now)
-	return start.Add(time.Duration(min(max(*seconds, 0), maxDeadlineSeconds)) * time.Second), true
+	duration := time.Duration(min(max(*seconds, 0), maxDeadlineSeconds)) * time.Second
+
+	return start.Add(duration), true
 }
 
 // DeadlineExceeded reports whether the TrainJob is unfinished and its deadline has expired.
@@ -95,11 +103,13 @@ func TTLExpiry(job *trainer.TrainJob) (time.Time, bool) {
 	if job.Labels[trainer.LabelMultiKueueOrigin] != "" {
 		return time.Time{}, false
 	}
+
 	seconds := Limits(job).TTLSecondsAfterFinished
 	finishTime, finished := FinishTime(job)
 	if seconds == nil || !finished {
 		return time.Time{}, false
 	}
+
 	return finishTime.Add(time.Duration(*seconds) * time.Second), true
 }
 
@@ -117,10 +127,18 @@ func DeadlineStart(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now 
 	if deadlineFrom(job, defaultFrom) != trainer.DeadlineFromResume {
 		return created, false
 	}
+
 	at := resumeTime(job, metav1.NewTime(now))
-	if at == nil || (at.Time.Before(created) && !at.Time.Equal(now)) {
-		return created, false // A resume time before creationTimestamp was copied from another object.
+	if at == nil {
+		return created, false
 	}
+
+	// A resume time before creationTimestamp was copied from another object.
+	isCopied := at.Time.Before(created) && !at.Time.Equal(now)
+	if isCopied {
+		return created, false
+	}
+
 	return at.Time, true
 }
 
@@ -128,13 +146,17 @@ func DeadlineStart(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now 
 // since the last status write.
 func resumeTime(job *trainer.TrainJob, now metav1.Time) *metav1.Time {
 	condition := meta.FindStatusCondition(job.Status.Conditions, string(trainer.TrainJobSuspended))
-	wasSuspended := job.Status.State == trainer.TrainJobSuspended || (condition != nil && condition.Status != metav1.ConditionFalse)
-	switch {
-	case !IsSuspended(job) && (wasSuspended || specChangedBeforeFirstSync(job)):
+	hasSuspendedCondition := condition != nil && condition.Status != metav1.ConditionFalse
+	wasSuspended := job.Status.State == trainer.TrainJobSuspended || hasSuspendedCondition || specChangedBeforeFirstSync(job)
+	if wasSuspended && !IsSuspended(job) {
 		return &now
-	case condition != nil && condition.Status == metav1.ConditionFalse:
-		return condition.LastTransitionTime.DeepCopy() // Kubeflow Trainer records a resume this way.
 	}
+
+	// Kubeflow Trainer records a resume in the condition.
+	if condition != nil && condition.Status == metav1.ConditionFalse {
+		return condition.LastTransitionTime.DeepCopy()
+	}
+
 	return job.Status.ResumeTime.DeepCopy()
 }
 
@@ -144,9 +166,11 @@ func specChangedBeforeFirstSync(job *trainer.TrainJob) bool {
 	if job.Status.State != "" || meta.FindStatusCondition(job.Status.Conditions, string(trainer.TrainJobSuspended)) != nil {
 		return false
 	}
+
 	edits := job.Generation - 1
 	if IsBeingDeleted(job) {
 		edits-- // Setting the deletion timestamp also increments the generation.
 	}
+
 	return edits > 0
 }

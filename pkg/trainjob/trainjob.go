@@ -76,14 +76,17 @@ func terminalCondition(job *trainer.TrainJob) *metav1.Condition {
 			first = c
 		}
 	}
+
 	return first
 }
 
 // HasForeignStatus reports whether the status was written by another controller, such as Kubeflow Trainer, and has not
 // been updated by this controller yet. The TrainJob's child objects may lack this controller's labels.
 func HasForeignStatus(job *trainer.TrainJob) bool {
-	return job.Status.Lifecycle == nil && job.Status.State == "" &&
-		(len(job.Status.Conditions) > 0 || len(job.Status.JobsStatus) > 0)
+	hasStatus := len(job.Status.Conditions) > 0 || len(job.Status.JobsStatus) > 0
+	hasOwnFields := job.Status.Lifecycle != nil || job.Status.State != ""
+
+	return hasStatus && !hasOwnFields
 }
 
 // SnapshotRecorded reports whether status.runtimeSnapshot matches the UID of the given snapshot.
