@@ -73,7 +73,7 @@ func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observe
 		Jobs: slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID != js.UID }),
 		Pods: slices.DeleteFunc(pods, func(pod *podinfo.Pod) bool { return pod.JobSetUID != js.UID }),
 		// The cached pods may have been deleted since, so their failures remain evidence.
-		FailedPods: slices.Concat(o.children.Pods, c.state.Get(o.job).failedPods),
+		FailedPods: slices.Concat(c.state.Get(o.job).failedPods, o.children.Pods),
 	}
 	c.observeAttempt(o, js, live, observed)
 	if observed.Decision.Action == trainjob.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {

@@ -140,12 +140,20 @@ func exitedBeforeStop(pod *corev1.Pod, exit *corev1.ContainerStateTerminated, st
 	switch {
 	case exit.ExitCode == 0:
 		return earlier
+	case diedOfSIGTERM(exit) && stopped.signalTime.Sub(exit.FinishedAt.Time) <= MaxClockSkew:
+		return false // The node's clock may be behind.
 	case stopped.failure.Reason == trainer.FailureDeleted:
 		// If the container disappeared with its node, the finish time is only when the node came back.
 		return earlier || exit.Reason == reasonUnknown
 	}
 
 	return earlier && pod.Spec.RestartPolicy == corev1.RestartPolicyNever // Otherwise the container was restarted.
+}
+
+// diedOfSIGTERM reports whether SIGTERM ended a container. torchrun turns the signal into an exception.
+func diedOfSIGTERM(exit *corev1.ContainerStateTerminated) bool {
+	const exitCode = 128 + 15
+	return exit.ExitCode == exitCode || strings.Contains(trainjob.LastError(exit.Message), "SignalException")
 }
 
 // stoppedByKubelet returns a stop if the kubelet rejected, evicted or shut down the pod. exit may be nil.

@@ -35,7 +35,8 @@ type Children struct {
 	Jobs []*Job
 	// Pods are the JobSet's pods or, if the TrainJob has no JobSet, the pods of a deleted JobSet.
 	Pods []*Pod
-	// FailedPods are earlier versions of pods, from when they failed or were stopped. The pods may be gone by now.
+	// FailedPods are earlier versions of pods, from when they failed or were stopped, in the order in which they were
+	// received. The pods may be gone by now.
 	FailedPods []*Pod
 	// OldJobs are the Jobs of deleted JobSets that the garbage collector has not removed yet.
 	OldJobs []*Job

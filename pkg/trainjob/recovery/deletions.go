@@ -5,7 +5,6 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -56,6 +55,7 @@ func (a *attempt) stoppedOnRequest(pod *podinfo.Pod, job *podinfo.Job) bool {
 func (a *attempt) deletionsByFailedJobs(failed []*podinfo.Pod) func(*trainer.Failure) bool {
 	job := a.firstFailedJob
 	trigger := a.firstTrigger(failed)
+	seenFirst := a.podsSeenBefore(trigger)
 
 	return func(f *trainer.Failure) bool {
 		if !isDeletion(f) || f.Attempt != a.number {
@@ -64,10 +64,10 @@ func (a *attempt) deletionsByFailedJobs(failed []*podinfo.Pod) func(*trainer.Fai
 
 		deleted := f.Time.Time
 		var tolerance time.Duration
-		if a.isRecordedCause(f) {
+		if a.isRecordedCause(f) || seenFirst.Has(f.Pod) {
 			tolerance = podinfo.MaxClockSkew // The deletion was seen first, so the node's clock may be behind.
 		}
-		followsTrigger := trigger != nil && deleted.Sub(trigger.Time) > tolerance
+		followsTrigger := trigger != nil && deleted.Sub(trigger.Time.Time) > tolerance
 
 		if job == nil {
 			// The Job may tolerate the other failure, and then such a deletion decides the result.
@@ -87,9 +87,26 @@ func (a *attempt) deletionsByFailedJobs(failed []*podinfo.Pod) func(*trainer.Fai
 	}
 }
 
-// firstTrigger returns the time of the first failure, other than a deletion, that can have failed a Job. It returns nil if
+// podsSeenBefore returns the names of the pods whose failures the controller received before the given one, which may be nil.
+func (a *attempt) podsSeenBefore(f *trainer.Failure) sets.Set[string] {
+	if f == nil || a.isRecordedCause(f) {
+		return nil
+	}
+
+	names := sets.New[string]()
+	for _, pod := range a.Children.FailedPods {
+		if pod.Name == f.Pod {
+			return names
+		}
+		names.Insert(pod.Name)
+	}
+
+	return nil
+}
+
+// firstTrigger returns the first failure, other than a deletion, that can have failed a Job. It returns nil if
 // there is none.
-func (a *attempt) firstTrigger(failed []*podinfo.Pod) *metav1.Time {
+func (a *attempt) firstTrigger(failed []*podinfo.Pod) *trainer.Failure {
 	candidates := filter(a.recordedFailures(), func(f *trainer.Failure) bool { return isDisruption(f) || a.isRecordedCause(f) })
 	for _, pod := range failed {
 		// A Job does not see the error of a pod that is deleted before it has terminated.
@@ -113,7 +130,7 @@ func (a *attempt) firstTrigger(failed []*podinfo.Pod) *metav1.Time {
 		return nil
 	}
 
-	return &slices.MinFunc(triggers, compareTimes).Time
+	return slices.MinFunc(triggers, compareTimes)
 }
 
 // removedByScaleDown reports whether an elastic TrainJob no longer has a pod with the given index.

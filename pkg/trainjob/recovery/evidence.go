@@ -71,8 +71,11 @@ func (a *attempt) recordedFailures() []*trainer.Failure {
 // cause is the new status.lastFailure, or nil.
 func (a *attempt) recordOtherFailures(cause *trainer.Failure) {
 	failures := a.currentFailures()
-	ownError := first(failures, trainjob.IsOwnError)
-	disruption := first(failures, isDisruption)
+	firstOfKind := []*trainer.Failure{
+		first(failures, trainjob.IsOwnError),
+		first(failures, isDisruption),
+		first(failures, isSuspectedDisruption),
+	}
 	replacedBefore := ptr.Deref(a.status.Recovery, trainer.RecoveryStatus{}).PodReplacedTime
 
 	a.setOtherFailures(filter(failures, func(f *trainer.Failure) bool {
@@ -81,7 +84,7 @@ func (a *attempt) recordOtherFailures(cause *trainer.Failure) {
 			return true // Only this list shows that the pod has not been replaced.
 		case !a.restartable || isSameFailure(f, cause):
 			return false
-		case f == ownError, f == disruption:
+		case slices.Contains(firstOfKind, f):
 			return true
 		case a.firstFailedJob != nil:
 			return false // The attempt is ending, so one disruption explains as much as several.
@@ -94,15 +97,19 @@ func (a *attempt) recordOtherFailures(cause *trainer.Failure) {
 // maxOtherFailures is the API's limit for status.recovery.otherFailures.
 const maxOtherFailures = 8
 
-// setOtherFailures sets status.recovery.otherFailures to one version of each failure. If there are too many, it prefers
-// errors, and then the pods that a Job may count as succeeded.
+// setOtherFailures sets status.recovery.otherFailures to one version of each failure. If there are too many, it drops
+// disruptions, starting with those that a Job cannot count as succeeded.
 func (a *attempt) setOtherFailures(failures []*trainer.Failure) {
 	if len(failures) == 0 && a.status.Recovery == nil {
 		return
 	}
 
 	slices.SortStableFunc(failures, func(x, y *trainer.Failure) int {
-		return cmp.Or(trueFirst(!isEvent(x), !isEvent(y)), trueFirst(exitedWithZero(x), exitedWithZero(y)), a.compareFailures(x, y))
+		return cmp.Or(
+			trueFirst(!isDisruption(x), !isDisruption(y)),
+			trueFirst(exitedWithZero(x), exitedWithZero(y)),
+			a.compareFailures(x, y),
+		)
 	})
 
 	var others []trainer.Failure
