@@ -2,9 +2,7 @@ package collector
 
 import (
 	"context"
-	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,14 +15,12 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/logtail"
 )
 
 const (
 	// maxLogBytes is the maximum size of the log tail that is stored per container.
 	maxLogBytes = 16 << 10
-	// maxReadBytes limits the response size. TailLines alone is not sufficient because lines can be arbitrarily long.
-	maxReadBytes = 1 << 20
 	// logWorkers is the number of concurrent log requests.
 	logWorkers = 4
 	// logTimeout is the timeout for each log request.
@@ -65,8 +61,12 @@ type containerInstance struct {
 
 func newLogReader(core kubernetes.Interface, lines int64, notify func(*corev1.Pod, history.Log)) *logReader {
 	return &logReader{
-		core: core, lines: lines, notify: notify,
-		queue: make(chan logRequest, logQueueSize), seen: lru.New(10 * logQueueSize), queued: map[string]int{},
+		core:   core,
+		lines:  lines,
+		notify: notify,
+		queue:  make(chan logRequest, logQueueSize),
+		seen:   lru.New(10 * logQueueSize),
+		queued: map[string]int{},
 	}
 }
 
@@ -74,17 +74,23 @@ func newLogReader(core kubernetes.Interface, lines int64, notify func(*corev1.Po
 func (r *logReader) enqueueFailures(pod *corev1.Pod) {
 	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		f := logRequest{pod: pod}
-		terminated, restarts := s.State.Terminated, s.RestartCount
+		terminated := s.State.Terminated
+		restarts := s.RestartCount
 		if terminated == nil {
-			terminated, f.previous, restarts = s.LastTerminationState.Terminated, true, restarts-1
+			terminated = s.LastTerminationState.Terminated
+			f.previous = true
+			restarts = restarts - 1
 		}
+
 		if terminated == nil || terminated.ExitCode == 0 {
 			continue
 		}
-		key := containerInstance{pod.UID, s.Name, restarts}
+
+		key := containerInstance{pod: pod.UID, container: s.Name, restarts: restarts}
 		if _, known := r.seen.Get(key); known {
 			continue
 		}
+
 		f.log = history.Log{
 			Pod:          pod.Name,
 			Container:    s.Name,
@@ -92,6 +98,7 @@ func (r *logReader) enqueueFailures(pod *corev1.Pod) {
 			RestartCount: restarts,
 			Time:         terminated.FinishedAt.Time,
 		}
+
 		r.mu.Lock()
 		if r.queued[pod.Namespace] < maxQueuedLogs && len(r.queue) < logQueueSize {
 			r.queued[pod.Namespace]++
@@ -100,6 +107,7 @@ func (r *logReader) enqueueFailures(pod *corev1.Pod) {
 		} else {
 			metrics.Dropped.WithLabelValues(pod.Namespace, metrics.ReasonMemoryLimit).Inc()
 		}
+
 		r.mu.Unlock()
 	}
 }
@@ -118,6 +126,7 @@ func (r *logReader) run(ctx context.Context) {
 			}
 		})
 	}
+
 	wg.Wait()
 }
 
@@ -129,23 +138,15 @@ func (r *logReader) fetch(ctx context.Context, f logRequest) {
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	stream, err := r.core.CoreV1().Pods(f.pod.Namespace).GetLogs(f.pod.Name, &corev1.PodLogOptions{
-		Container: f.log.Container, Previous: f.previous, TailLines: &r.lines,
-	}).Stream(ctx)
+
+	options := &corev1.PodLogOptions{Container: f.log.Container, Previous: f.previous, TailLines: &r.lines}
+	text, err := logtail.Read(ctx, r.core.CoreV1().Pods(f.pod.Namespace), f.pod.Name, options, maxLogBytes)
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Failed to get container logs",
 			"pod", klog.KObj(f.pod), "container", f.log.Container, "err", err)
 		return
 	}
-	defer stream.Close()
-	text, err := io.ReadAll(io.LimitReader(stream, maxReadBytes))
-	if err != nil && len(text) == 0 {
-		return
-	}
-	// Mask first, because truncation could remove the key that identifies a secret. Normalize line endings because progress bars use \r.
-	tail := redact.Sanitize(lineEndings.Replace(string(text[max(0, len(text)-2*maxLogBytes):])))
-	f.log.Text = strings.ToValidUTF8(tail[max(0, len(tail)-maxLogBytes):], "")
+
+	f.log.Text = text
 	r.notify(f.pod, f.log)
 }
-
-var lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")

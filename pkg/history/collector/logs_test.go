@@ -20,7 +20,7 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// newLogClient returns a client for a fake API server whose pod logs echo the request parameters.
+// newLogClient returns a client for a fake API server whose pod logs echo the request parameters after 2 MiB of progress bars.
 func newLogClient(t *testing.T) *kubernetes.Clientset {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -30,7 +30,7 @@ func newLogClient(t *testing.T) *kubernetes.Clientset {
 		}
 		q := r.URL.Query()
 		fmt.Fprintf(w, "%s\nHF_TOKEN=hunter2 %s previous=%s lines=%s\n",
-			strings.Repeat("x", maxLogBytes), q.Get("container"), q.Get("previous"), q.Get("tailLines"))
+			strings.Repeat("\r 42%|##  | 42/100", 2<<20/16), q.Get("container"), q.Get("previous"), q.Get("tailLines"))
 	}))
 	t.Cleanup(server.Close)
 	return kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL})
@@ -59,7 +59,7 @@ func TestLogReader(t *testing.T) {
 		if len(log.Text) > maxLogBytes+len("(masked)") {
 			t.Errorf("got %d bytes for container %s, want at most %d", len(log.Text), log.Container, maxLogBytes+len("(masked)"))
 		}
-		tails = append(tails, log.Text[strings.Index(log.Text, "\n")+1:])
+		tails = append(tails, log.Text[max(strings.Index(log.Text, "HF_TOKEN"), 0):])
 	}
 	stop()
 	wg.Wait()
