@@ -34,6 +34,8 @@ type Result struct {
 	PodIndex *int32 `json:"podIndex"`
 	// Time is when the process failed, in seconds since the Unix epoch. It is 0 for a hang that had not ended training.
 	Time int64 `json:"time"`
+	// Since is when a hang began, in seconds since the Unix epoch, or 0.
+	Since int64 `json:"since"`
 	// Message is a summary line, followed by the traceback if there is one. It is not validated or truncated.
 	Message string `json:"-"`
 }

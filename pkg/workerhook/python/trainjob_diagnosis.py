@@ -17,7 +17,8 @@ import traceback
 Report = collections.namedtuple("Report", "rank pod_index joined waiting communicating location")
 
 # rank and pod_index identify the suspect, and are None if they are unknown. stop is true if the deadline has passed.
-Diagnosis = collections.namedtuple("Diagnosis", "rank pod_index message stop")
+# location is the line at which the suspect is stuck, or None if it is unknown or the suspect waits in a collective itself.
+Diagnosis = collections.namedtuple("Diagnosis", "rank pod_index message stop location", defaults=[None])
 
 MAX_LISTED_RANKS = 8
 
@@ -50,10 +51,10 @@ def is_communicating(stack):
 def describe_ranks(ranks):
     names = [str(rank) for rank in sorted(ranks)]
     if len(names) == 1:
-        return f"process rank {names[0]}"
+        return f"rank {names[0]}"
     if len(names) > MAX_LISTED_RANKS:
         names[MAX_LISTED_RANKS:] = [f"{len(names) - MAX_LISTED_RANKS} more"]
-    return f"process ranks {', '.join(names[:-1])} and {names[-1]}"
+    return f"ranks {', '.join(names[:-1])} and {names[-1]}"
 
 
 class Snapshot:
@@ -112,7 +113,7 @@ class Snapshot:
         if not self.silent:
             return None
         return self.silent, (
-            f"{describe_ranks(self.silent)} did not respond while process rank {self.waiters[0].rank} waited in "
+            f"{describe_ranks(self.silent)} did not respond while rank {self.waiters[0].rank} waited in "
             f"{self.waiters[0].waiting[2]} (stopped, holding the GIL, unreachable, or busy in another process group)"
         )
 
@@ -122,7 +123,7 @@ class Snapshot:
         if len(self.busy) != 1 or not any(self.missed_operation(report) for report in receivers):
             return None
         sender = self.busy[0]
-        return [sender.rank], f"process rank {sender.rank} is the only one that is not communicating; it is at {sender.location}"
+        return [sender.rank], f"rank {sender.rank} is the only one that is not communicating; it is at {sender.location}"
 
     def communicating_member(self):
         return self.has_not_joined([report for report in self.reports if not report.waiting])
@@ -134,8 +135,8 @@ class Snapshot:
             return None
         waiter, member = self.waiters[0], members[0]
         return [], (
-            f"process rank {waiter.rank} is waiting in {waiter.waiting[2]} at {waiter.location}, "
-            f"and process rank {member.rank} is at {member.location}"
+            f"rank {waiter.rank} is waiting in {waiter.waiting[2]} at {waiter.location}, "
+            f"and rank {member.rank} is at {member.location}"
         )
 
     def deadlock_between_groups(self):

@@ -12,6 +12,7 @@ import sys
 import time
 import traceback
 
+from trainjob_diagnosis import locate
 from trainjob_output import EXCEPTION, PEER_ERROR, TerminationLog, optional
 from trainjob_sampler import Server
 from trainjob_watcher import Watcher, start_hidden_thread
@@ -24,6 +25,8 @@ PEER_ERROR_PATTERN = (
 )
 # A worker can close its connections shortly before it records its exception or exits, so its peers notice first.
 SIBLING_EXIT_SECONDS = 0.5
+# The controller shows 300 bytes of the summary, which must include the location.
+MAX_ERROR_BYTES = 200
 
 
 def raised_by_sigterm_handler(error):
@@ -49,13 +52,25 @@ def first_in_chain(error):
 
 
 def summarize(error):
-    """Returns one line with the type and message of an exception."""
+    """Returns one line with the type and message of an exception, and the innermost line of the user's code."""
     kind = type(error)
     name = kind.__qualname__
     if kind.__module__ not in ("builtins", "__main__"):
         name = f"{kind.__module__}.{name}"
     lines = str(error).strip().splitlines()
-    return f"{name}: {lines[0]}" if lines else name
+    summary = shorten(f"{name}: {lines[0]}" if lines else name)
+    stack = list(traceback.walk_tb(error.__traceback__))
+    if not stack or isinstance(error, SyntaxError):  # The message of a syntax error has its location.
+        return summary
+    return f"{summary} at {locate(stack[::-1])}"
+
+
+def shorten(text):
+    """Cuts a long text after a word or a non-ASCII character, because the controller cannot recognize part of a token."""
+    data = text.encode(errors="replace")
+    if len(data) <= MAX_ERROR_BYTES:
+        return text
+    return re.sub(r"[!-~]*$", "", data[:MAX_ERROR_BYTES].decode(errors="ignore")) + "..."
 
 
 class Hook:

@@ -33,8 +33,8 @@ REPORT_SECONDS = 5
 
 
 def find_pod_index(env):
-    rank = env.get("PET_NODE_RANK") or env.get("JOB_COMPLETION_INDEX", "")
-    return int(rank) if rank.isdigit() else None
+    index = env.get("PET_NODE_RANK") or env.get("JOB_COMPLETION_INDEX", "")
+    return int(index) if index.isdigit() else None
 
 
 def start_hidden_thread(target):
@@ -64,6 +64,7 @@ class Watcher:
         self.paused = False  # True once the process has been idle for the diagnosis delay.
         self.waiting = None  # The operation that this process waits in during the pause.
         self.diagnosis = None
+        self.pause_start = None  # When the latest pause began, in seconds since the Unix epoch.
         self.withdraw_time = None
 
     def start(self):
@@ -117,6 +118,7 @@ class Watcher:
             self.delay = min(MAX_DELAY_SECONDS, self.deadline / 2, trainjob_torch.shortest_timeout() / 2)
             if self.idle_seconds >= self.delay:
                 self.waiting = trainjob_torch.read_operations()[1]
+                self.pause_start = int(time.time() - self.idle_seconds)
                 self.paused = True
                 self.start_thread("hang diagnosis", self.exchange)
         elif self.has_waited(self.deadline + 3 * self.round_seconds):
@@ -136,7 +138,7 @@ class Watcher:
 
     def withdraw(self):
         if self.diagnosis.rank == self.rank:
-            log(f"process rank {self.rank} has continued")
+            log(f"rank {self.rank} has continued")
         self.diagnosis = None
         self.withdraw_time = None
         self.output.withdraw()
@@ -147,7 +149,7 @@ class Watcher:
         self.record(diagnosis, final=diagnosis.stop)
         if diagnosis.rank == self.rank:
             stack = traceback.StackSummary.extract(reversed(main_stack())).format()
-            log(f"the other processes are waiting for process rank {self.rank}, which is at:\n{''.join(stack).rstrip()}")
+            log(f"the other processes are waiting for rank {self.rank}, which is at:\n{''.join(stack).rstrip()}")
 
     def suspect(self):
         """Returns the rank of the process that the current diagnosis names, or None."""
@@ -167,14 +169,18 @@ class Watcher:
             "rank": diagnosis.rank,
             "podIndex": diagnosis.pod_index,
             "time": int(time.time()) if final else None,
+            "since": self.pause_start,
             "stop": diagnosis.stop or None,
         }
-        self.output.record(header, diagnosis.message, "")
+        if diagnosis.location:
+            self.output.record(header, f"Hang at {diagnosis.location}", diagnosis.message)
+        else:
+            self.output.record(header, f"Hang: {diagnosis.message}", "")
 
     def stop_alone(self):
         """Enforces the deadline if no round has done so, which means that the store does not respond."""
         message = (
-            f"no single process can be identified: process rank {self.rank} is waiting in {self.waiting.name} at "
+            f"no single process can be identified: rank {self.rank} is waiting in {self.waiting.name} at "
             f"{locate(main_stack())}, and could not compare its state with the other processes"
         )
         diagnosis = self.diagnosis or Diagnosis(None, None, message, True)
@@ -183,7 +189,7 @@ class Watcher:
         self.exit()
 
     def exit(self):
-        log(f"stopping process rank {self.rank}: a collective has not finished in {self.deadline:.0f}s (progressDeadlineSeconds)")
+        log(f"stopping rank {self.rank}: a collective has not finished in {self.deadline:.0f}s (progressDeadlineSeconds)")
         os._exit(1)
 
     def exchange(self):
@@ -251,7 +257,9 @@ class Exchange:
             return
 
         rank, message = diagnose(reports.values(), watcher.world_size)
-        diagnosis = Diagnosis(rank, self.pod_index_of(rank, reports), message, watcher.has_waited(watcher.deadline))
+        suspect = reports.get(rank)
+        location = suspect.location if suspect and not suspect.waiting else None
+        diagnosis = Diagnosis(rank, self.pod_index_of(rank, reports), message, watcher.has_waited(watcher.deadline), location)
         self.store.set(f"{name}/diagnosis", json.dumps(diagnosis))
         self.store.delete_key(f"{name}/reports")
         pod = "" if diagnosis.pod_index is None else f" (in pod {diagnosis.pod_index})"

@@ -75,7 +75,7 @@ class Pod:
         header, summary, details = message.split("\n", 2)
         prefix, _, fields = header.partition(" ")
         assert prefix == "trainjob-hook/v1", message
-        return {**json.loads(fields), "summary": summary, "details": details}
+        return {**json.loads(fields), "summary": summary, "error": summary.partition(" at train.py:")[0], "details": details}
 
     def kill(self):
         """Kills the agent and its workers, which are in their own sessions."""

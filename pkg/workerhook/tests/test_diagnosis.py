@@ -40,11 +40,11 @@ class DiagnoseTest(unittest.TestCase):
         self.check([report(1, {"world": 4}, communicating=True), waiter(2)], 3, 0, "did not respond")
 
     def test_mismatch_between_two_processes(self):
-        self.check([waiter(0), waiter(1, name="barrier")], 2, None, "process rank 0 called all_reduce at train.py:0 in step, but")
+        self.check([waiter(0), waiter(1, name="barrier")], 2, None, "rank 0 called all_reduce at train.py:0 in step, but")
 
     def test_one_process_in_another_group(self):
         reports = [waiter(0, other=0), waiter(1, other=0), waiter(2, "other", 1, world=4)]
-        self.check(reports, 3, None, "process rank 2 called all_reduce at train.py:2 in step, but process ranks 0 and 1")
+        self.check(reports, 3, None, "rank 2 called all_reduce at train.py:2 in step, but ranks 0 and 1")
 
     def test_network_failure(self):
         self.check([waiter(0), waiter(1)], 2, None, "no single process can be identified: all members")
@@ -53,7 +53,7 @@ class DiagnoseTest(unittest.TestCase):
         self.check([waiter(0), waiter(1, number=6)], 2, None, "as another collective of the same process group")
 
     def test_count_from_a_destroyed_group(self):
-        self.check([waiter(0, number=1), report(1, {"world": 9})], 2, None, "and process rank 1 is at train.py:1")
+        self.check([waiter(0, number=1), report(1, {"world": 9})], 2, None, "and rank 1 is at train.py:1")
 
     def test_many_silent_processes(self):
-        self.check([waiter(0)], 4096, None, "process ranks 1, 2, 3, 4, 5, 6, 7, 8 and 4087 more did not respond")
+        self.check([waiter(0)], 4096, None, "ranks 1, 2, 3, 4, 5, 6, 7, 8 and 4087 more did not respond")

@@ -16,7 +16,7 @@ class ExceptionTest(TrainingTestCase):
     def test_real_cause_and_peer_error(self):
         self.start(RAISE_ON.format(3))
         self.expect_failure()
-        self.expect_result(1, kind="Exception", rank=3, summary="ValueError: bad batch")
+        self.expect_result(1, kind="Exception", rank=3, summary=f"ValueError: bad batch at {self.line_of('bad batch')} in load_batch")
         self.assertIn("in load_batch", self.pods[1].result["details"])
         self.assertIn("ValueError: bad batch", self.pods[1].log)
         self.expect_result(0, kind="PeerError")
@@ -25,7 +25,7 @@ class ExceptionTest(TrainingTestCase):
     def test_rank_zero(self):
         self.start(RAISE_ON.format(0))
         self.expect_failure()
-        self.expect_result(0, kind="Exception", rank=0, summary="ValueError: bad batch")
+        self.expect_result(0, kind="Exception", rank=0, error="ValueError: bad batch")
 
     def test_killed_sibling_is_left_to_torchrun(self):
         self.start(
@@ -82,7 +82,7 @@ class ExceptionTest(TrainingTestCase):
             pods=1,
         )
         self.expect_failure()
-        self.expect_result(0, kind="Exception", rank=1, summary="AssertionError")
+        self.expect_result(0, kind="Exception", rank=1, error="AssertionError")
 
     @on_demand
     def test_script_with_its_own_excepthook(self):
@@ -131,7 +131,7 @@ class LauncherTest(TrainingTestCase):
     def expect_exception(self, command):
         self.start(RAISE_ON.format(1), pods=1, command=command)
         self.expect_failure()
-        self.expect_result(0, kind="Exception", rank=1, summary="ValueError: bad batch")
+        self.expect_result(0, kind="Exception", rank=1, error="ValueError: bad batch")
 
     def require(self, name):
         return shutil.which(name, path=f"{sys.prefix}/bin") or self.skipTest(f"{name} is not installed")

@@ -30,12 +30,14 @@ class HangTest(TrainingTestCase):
         self.wait_for("the deadline", lambda: all((pod.result or {}).get("stop") for pod in self.pods))
         for pod in range(len(self.pods)):
             self.expect_result(pod, kind="Hang", rank=rank, podIndex=pod_index)
-            self.assertIn(text, self.pods[pod].result["summary"])
+            result = self.pods[pod].result
+            self.assertIn(text, result["summary"] + "\n" + result["details"])
+            self.assertLess(result["since"], result["time"])
         started = float(re.search(r"started at (\d+)", self.pods[0].log)[1])
         print(f"\n{time.time() - started:.0f}s: {self.pods[0].result['summary']}", file=sys.stderr)
 
     def expect_line(self, rank, pod_index):
-        self.expect_stop(rank, pod_index, f"process rank {rank} has not joined all_reduce; it is at {self.line_of('# fault')} in load_batch")
+        self.expect_stop(rank, pod_index, f"Hang at {self.line_of('# fault')} in load_batch\nrank {rank} has not joined all_reduce")
         self.expect_failure()
 
     def test_blocked_lock_with_a_sigterm_handler(self):
@@ -58,31 +60,31 @@ class HangTest(TrainingTestCase):
     @on_demand
     def test_held_gil(self):
         self.start(HANG_ON.format(rank=2, fault="ctypes.PyDLL(None).sleep(3600)"), deadline=DEADLINE)
-        self.expect_stop(2, 1, "process rank 2 did not respond")
+        self.expect_stop(2, 1, "rank 2 did not respond")
         self.expect_failure()
 
     @on_demand
     def test_process_that_freezes_while_it_polls_the_termination_message(self):
         fault = "os.pread = lambda *_: ctypes.PyDLL(None).sleep(3600); time.sleep(3600)"
         self.start(HANG_ON.format(rank=1, fault=fault), pods=1, deadline=DEADLINE)
-        self.expect_stop(1, 0, "process rank 1 did not respond")
+        self.expect_stop(1, 0, "rank 1 did not respond")
 
     @on_demand
     def test_sigstop(self):
         self.start(HANG_ON.format(rank=1, fault="os.kill(os.getpid(), signal.SIGSTOP)"), deadline=DEADLINE)
-        self.expect_stop(1, 0, "process rank 1 did not respond")
+        self.expect_stop(1, 0, "rank 1 did not respond")
 
     @on_demand
     def test_sigstop_of_the_process_that_hosts_an_elastic_store(self):
         fault = "print('stopping'); os.kill(os.getpid(), signal.SIGSTOP)"
         self.start(HANG_ON.format(rank=0, fault=fault), deadline=DEADLINE, elastic=True)
         self.wait_for("the fault", lambda: any("stopping" in pod.log for pod in self.pods))
-        self.expect_stop(0, 0 if "stopping" in self.pods[0].log else 1, "process rank 0 did not respond")
+        self.expect_stop(0, 0 if "stopping" in self.pods[0].log else 1, "rank 0 did not respond")
 
     @on_demand
     def test_mismatched_collective(self):
         self.start("dist.broadcast(tensor, 0) if rank == 2 else dist.all_reduce(tensor)  # fault", deadline=DEADLINE)
-        self.expect_stop(2, 1, f"process rank 2 called broadcast at {self.line_of('# fault')} in <module>, but process ranks 0, 1 and 3")
+        self.expect_stop(2, 1, f"rank 2 called broadcast at {self.line_of('# fault')} in <module>, but ranks 0, 1 and 3")
 
     def test_subgroups(self):
         # Rank 3 has joined the most collectives, and rank 2 is missing from the group in which the most ranks wait.
@@ -120,7 +122,7 @@ class HangTest(TrainingTestCase):
     @on_demand
     def test_two_hung_processes(self):
         self.start("if rank in (1, 2): time.sleep(3600)\ndist.all_reduce(tensor)", deadline=DEADLINE)
-        self.expect_stop(None, None, "no single process can be identified: process ranks 1 and 2 have not joined all_reduce")
+        self.expect_stop(None, None, "no single process can be identified: ranks 1 and 2 have not joined all_reduce")
 
     @on_demand
     def test_store_that_does_not_respond(self):
@@ -160,7 +162,7 @@ class HangTest(TrainingTestCase):
             """
         self.start(script, pods=1, deadline=30)
         self.expect_failure()
-        self.expect_result(0, kind="Exception", rank=1, summary="AssertionError: download failed")
+        self.expect_result(0, kind="Exception", rank=1, error="AssertionError: download failed")
 
 
 class NeverStoppedTest(TrainingTestCase):
@@ -184,7 +186,7 @@ class NeverStoppedTest(TrainingTestCase):
             deadline=30,
         )
         self.expect_success()
-        self.assertIn("process rank 0 has not joined all_reduce", self.pods[0].log)
+        self.assertIn("rank 0 has not joined all_reduce", self.pods[0].log)
 
     @on_demand
     def test_pause_at_the_end_of_the_script_is_withdrawn(self):
@@ -199,7 +201,7 @@ class NeverStoppedTest(TrainingTestCase):
         self.wait_for("training", lambda: "started" in self.pods[0].log)
         time.sleep(100)
         self.expect_success()
-        self.assertRegex(self.pods[0].log, r"after 30\ds in one collective: process rank 0 has not joined")
+        self.assertRegex(self.pods[0].log, r"after 30\ds in one collective: rank 0 has not joined")
 
     @on_demand
     def test_single_process(self):
