@@ -39,6 +39,7 @@ func (s *Server) restrictQuery(ctx context.Context, user *auth.User, q *history.
 	if all || err != nil {
 		return err
 	}
+
 	names := q.Namespaces
 	if names == nil {
 		err = s.withListLimit(ctx, user, func() (err error) {
@@ -49,25 +50,33 @@ func (s *Server) restrictQuery(ctx context.Context, user *auth.User, q *history.
 			return err
 		}
 	}
-	uids, allowed, errs := make([]types.UID, len(names)), make([]bool, len(names)), make([]error, len(names))
+
+	uids := make([]types.UID, len(names))
+	allowed := make([]bool, len(names))
+	errs := make([]error, len(names))
 	workqueue.ParallelizeUntil(ctx, auth.MaxConcurrentReviews, len(names), func(i int) {
 		if uids[i] = s.NamespaceUID(names[i]); uids[i] != "" {
 			allowed[i], errs[i] = s.Authorizer.CanGet(ctx, user, auth.TrainJobs, names[i])
 		}
 	})
-	q.Namespaces, q.NamespaceUIDs = []string{}, []types.UID{}
+
+	q.Namespaces = []string{}
+	q.NamespaceUIDs = []types.UID{}
 	for i, name := range names {
 		if allowed[i] {
-			q.Namespaces, q.NamespaceUIDs = append(q.Namespaces, name), append(q.NamespaceUIDs, uids[i])
+			q.Namespaces = append(q.Namespaces, name)
+			q.NamespaceUIDs = append(q.NamespaceUIDs, uids[i])
 		}
 	}
+
 	return cmp.Or(append(errs, ctx.Err())...)
 }
 
 // hideLogs removes container output from a record, including termination messages, which the kubelet can copy from
 // the container log. It preserves the failures that the controller reported in the TrainJob status.
 func hideLogs(record *history.Record) {
-	record.LogsHidden, record.Logs = len(record.Logs) > 0, nil
+	record.LogsHidden = len(record.Logs) > 0
+	record.Logs = nil
 	for _, pod := range record.Pods {
 		for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 			if t := s.State.Terminated; t != nil {

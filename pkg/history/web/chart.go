@@ -18,8 +18,12 @@ const maxCharts = 12
 // chart is a line chart of one metric. All positions are percentages of the plot area, so that the browser can
 // resize the chart without scaling its text.
 type chart struct {
-	Name, Last, Min, Max string
-	X, Y                 []tick
+	Name string
+	Last string
+	Min  string
+	Max  string
+	X    []tick
+	Y    []tick
 	// Path is the SVG path data of the line. The line has gaps where training was restarted or suspended.
 	Path     string
 	LastX    float64
@@ -45,56 +49,74 @@ func buildCharts(points []history.ProgressPoint, timeline *inspect.Timeline) []c
 	var progress []sample
 	for _, p := range points {
 		if p.Percentage != nil {
-			progress = append(progress, sample{p.Time, float64(*p.Percentage)})
+			progress = append(progress, sample{at: p.Time, value: float64(*p.Percentage)})
 		}
 		for name, text := range p.Metrics {
 			// Skip NaN and values that would overflow the axis.
 			if value, err := strconv.ParseFloat(text, 64); err == nil && math.Abs(value) < 1e300 {
-				series[name] = append(series[name], sample{p.Time, value})
+				series[name] = append(series[name], sample{at: p.Time, value: value})
 			}
 		}
 	}
+
 	var all []chart
 	for _, name := range slices.Sorted(maps.Keys(series))[:min(len(series), maxCharts)] {
 		all = append(all, newChart(name, series[name], timeline))
 	}
+
 	if len(progress) > 0 {
 		all = append(all, newChart("Progress (%)", progress, timeline))
 	}
+
 	return all
 }
 
 // newChart plots samples, which must be sorted by time.
 func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
 	last := samples[len(samples)-1].value
-	low, high := last, last
+	low := last
+	high := last
 	for _, s := range samples {
-		low, high = min(low, s.value), max(high, s.value)
+		low = min(low, s.value)
+		high = max(high, s.value)
 	}
-	c := chart{Name: name, Last: formatNumber(last, 4), Min: formatNumber(low, 4), Max: formatNumber(high, 4), X: timeAxis(timeline, 4)}
+
+	c := chart{
+		Name: name,
+		Last: formatNumber(last, 4),
+		Min:  formatNumber(low, 4),
+		Max:  formatNumber(high, 4),
+		X:    timeAxis(timeline, 4),
+	}
+
 	values := valueTicks(low, high)
 	y := func(value float64) float64 {
 		return round(100 * (values[len(values)-1] - value) / (values[len(values)-1] - values[0]))
 	}
 	for _, value := range values {
-		c.Y = append(c.Y, tick{y(value), formatNumber(value, 5)})
+		c.Y = append(c.Y, tick{Position: y(value), Label: formatNumber(value, 5)})
 	}
+
 	for _, at := range timeline.TrainJob.Failures {
 		c.Failures = append(c.Failures, timeline.Position(at.Time))
 	}
+
 	var path strings.Builder
 	spans := timeline.TrainJob.Spans
 	for i, s := range samples {
 		interrupted := i == 0
 		for ; len(spans) > 0 && spans[0].Start.Time.Before(s.at); spans = spans[1:] {
-			interrupted = interrupted || spans[0].Phase != inspect.PhaseRunning && spans[0].Phase != inspect.PhaseStalled
+			training := spans[0].Phase == inspect.PhaseRunning || spans[0].Phase == inspect.PhaseStalled
+			interrupted = interrupted || !training
 		}
-		c.LastX, c.LastY = timeline.Position(s.at), y(s.value)
+		c.LastX = timeline.Position(s.at)
+		c.LastY = y(s.value)
 		if interrupted {
 			fmt.Fprintf(&path, "M%g %g", c.LastX, c.LastY)
 		}
 		fmt.Fprintf(&path, "L%g %g", c.LastX, c.LastY)
 	}
+
 	c.Path = path.String()
 	return c
 }
@@ -103,7 +125,7 @@ func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
 func timeAxis(timeline *inspect.Timeline, intervals int) []tick {
 	var ticks []tick
 	for _, d := range inspect.TimeTicks(timeline.Duration(), intervals) {
-		ticks = append(ticks, tick{timeline.Position(timeline.Start.Add(d)), inspect.FormatDuration(d)})
+		ticks = append(ticks, tick{Position: timeline.Position(timeline.Start.Add(d)), Label: inspect.FormatDuration(d)})
 	}
 	return ticks
 }
@@ -111,10 +133,13 @@ func timeAxis(timeline *inspect.Timeline, intervals int) []tick {
 // valueTicks returns at least two evenly spaced ticks that span the range [low, high]. The step is 1, 2 or 5 times a power of ten.
 func valueTicks(low, high float64) []float64 {
 	if size := max(math.Abs(low), math.Abs(high)); size < 1e-300 {
-		low, high = 0, 1
+		low = 0
+		high = 1
 	} else if high-low < size/1000 { // Widen the range to avoid duplicate labels.
-		low, high = low-size/10, high+size/10
+		low = low - size/10
+		high = high + size/10
 	}
+
 	minStep := (high - low) / 5
 	step := math.Pow(10, math.Floor(math.Log10(minStep)))
 	for _, factor := range []float64{1, 2, 5, 10} {
@@ -123,10 +148,12 @@ func valueTicks(low, high float64) []float64 {
 			break
 		}
 	}
+
 	var ticks []float64
 	for i := math.Floor(low/step + 1e-9); i <= math.Ceil(high/step-1e-9); i++ {
 		ticks = append(ticks, i*step)
 	}
+
 	return ticks
 }
 
@@ -137,7 +164,8 @@ func formatNumber(value float64, digits int) string {
 	suffix := ""
 	if size := math.Abs(value); size >= 1e4 && size < 1e15 {
 		power := int(math.Log10(size)) / 3
-		value, suffix = value/math.Pow10(3*power), " kMBT"[power:power+1]
+		value = value / math.Pow10(3*power)
+		suffix = " kMBT"[power : power+1]
 	}
 	return strings.Replace(strconv.FormatFloat(value, 'g', digits, 64), "e-0", "e-", 1) + suffix
 }

@@ -39,7 +39,10 @@ type documentDiff struct {
 }
 
 // diffLine is one line of a unified diff. Sign is "-", "+", " " for context, or "@" for a hunk separator.
-type diffLine struct{ Sign, Text string }
+type diffLine struct {
+	Sign string
+	Text string
+}
 
 func (s *Server) diffPage(w http.ResponseWriter, r *http.Request, user *auth.User) error {
 	uids := r.URL.Query()["job"]
@@ -50,10 +53,12 @@ func (s *Server) diffPage(w http.ResponseWriter, r *http.Request, user *auth.Use
 }
 
 func renderDiff(records []*history.Record) ([]byte, error) {
-	a, b := records[0], records[1]
+	a := records[0]
+	b := records[1]
 	if b.Created.Before(a.Created) {
 		a, b = b, a
 	}
+
 	v := &diffView{Jobs: [2]history.Summary{a.Summary, b.Summary}}
 	add := func(name string, a, b any) {
 		v.Fields = append(v.Fields, fieldDiff{Name: name, Values: [2]string{fmt.Sprint(a), fmt.Sprint(b)}})
@@ -66,21 +71,26 @@ func renderDiff(records []*history.Record) ([]byte, error) {
 	add("Restarts", a.Restarts, b.Restarts)
 	add("Queue time", formatSeconds(a.QueueSeconds), formatSeconds(b.QueueSeconds))
 	add("Run time", formatSeconds(a.RunSeconds), formatSeconds(b.RunSeconds))
-	metricsA, metricsB := lastMetrics(a), lastMetrics(b)
+
+	metricsA := lastMetrics(a)
+	metricsB := lastMetrics(b)
 	for _, name := range sets.List(sets.KeySet(metricsA).Union(sets.KeySet(metricsB))) {
 		add(name, metricsA[name], metricsB[name])
 	}
+
 	yamlOrError := func(yaml string, err error) string {
 		if err != nil {
 			return "# " + err.Error()
 		}
 		return yaml
 	}
+
 	v.Documents = []documentDiff{
 		diffDocuments("TrainJob", yamlOrError(specYAML(a)), yamlOrError(specYAML(b))),
 		diffDocuments("Runtime", a.Snapshot, b.Snapshot),
 		diffDocuments("JobSet", yamlOrError(renderJobSet(a)), yamlOrError(renderJobSet(b))),
 	}
+
 	return renderPage("diff.html", a.Name+" and "+b.Name, v)
 }
 
@@ -95,7 +105,8 @@ func diffDocuments(name, a, b string) documentDiff {
 	d := documentDiff{Name: name}
 	inHunk := false
 	for line := range strings.Lines(string(textdiff.Diff("a", []byte(a), "b", []byte(b)))) {
-		sign, text := line[:1], strings.TrimSuffix(line[1:], "\n")
+		sign := line[:1]
+		text := strings.TrimSuffix(line[1:], "\n")
 		switch {
 		case len(d.Lines) == maxDiffLines:
 			d.Truncated = true
@@ -107,5 +118,6 @@ func diffDocuments(name, a, b string) documentDiff {
 			d.Lines = append(d.Lines, diffLine{Sign: sign, Text: text})
 		}
 	}
+
 	return d
 }

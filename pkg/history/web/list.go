@@ -27,7 +27,8 @@ var sortKeys = []history.SortKey{history.SortByCreated, history.SortByGPUs, hist
 type listView struct {
 	history.Page
 	// Namespaces and Runtimes are the options for the namespace and runtime filters.
-	Namespaces, Runtimes []string
+	Namespaces []string
+	Runtimes   []string
 
 	Query  *history.Query
 	Params url.Values
@@ -52,7 +53,11 @@ func (v listView) Filtered() bool { return v.URL("sort", "", "order", "", "limit
 
 // columnHeader is the template data for a sortable column header. Order is the aria-sort attribute, which is set if the
 // list is sorted by this column.
-type columnHeader struct{ Label, URL, Order string }
+type columnHeader struct {
+	Label string
+	URL   string
+	Order string
+}
 
 // Column returns the header for a sort key. Its link reverses the order if the list is already sorted by that key.
 func (v listView) Column(label string, key history.SortKey) columnHeader {
@@ -60,7 +65,8 @@ func (v listView) Column(label string, key history.SortKey) columnHeader {
 	if v.Query.Sort == key && v.Query.Ascending {
 		c.Order = "ascending"
 	} else if v.Query.Sort == key {
-		c.Order, c.URL = "descending", v.URL("sort", key, "order", "asc")
+		c.Order = "descending"
+		c.URL = v.URL("sort", key, "order", "asc")
 	}
 	return c
 }
@@ -84,6 +90,7 @@ func (s *Server) listJSON(w http.ResponseWriter, r *http.Request, user *auth.Use
 	if err != nil {
 		return err
 	}
+
 	page := history.Page{Jobs: []history.Summary{}}
 	if hasNamespaces(query) {
 		err = s.withListLimit(r.Context(), user, func() (err error) {
@@ -94,10 +101,12 @@ func (s *Server) listJSON(w http.ResponseWriter, r *http.Request, user *auth.Use
 			return err
 		}
 	}
+
 	body, err := json.Marshal(page)
 	if err == nil {
 		respond(w, r, http.StatusOK, body)
 	}
+
 	return err
 }
 
@@ -107,6 +116,7 @@ func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *auth.Use
 	if err != nil {
 		return err
 	}
+
 	v := listView{Query: query, Params: r.URL.Query(), States: history.States}
 	if hasNamespaces(query) {
 		err = s.withListLimit(ctx, user, func() (err error) {
@@ -117,16 +127,20 @@ func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *auth.Use
 			return err
 		}
 	}
+
 	for _, n := range v.Counts {
 		v.Total += n
 	}
+
 	if v.Namespaces, v.Runtimes, err = s.getFilterOptions(ctx, user); err != nil {
 		return err
 	}
+
 	body, err := renderPage("list.html", "TrainJobs", v)
 	if err == nil {
 		respond(w, r, http.StatusOK, body)
 	}
+
 	return err
 }
 
@@ -139,6 +153,7 @@ func (s *Server) listAndCount(ctx context.Context, q *history.Query) (page histo
 		}
 		return page, counts, err
 	}
+
 	if page, err = s.Store.List(ctx, *q); err != nil {
 		return page, nil, err
 	}
@@ -146,10 +161,12 @@ func (s *Server) listAndCount(ctx context.Context, q *history.Query) (page histo
 		counts, err = s.Store.CountByState(ctx, *q)
 		return page, counts, err
 	}
+
 	counts = map[trainer.TrainJobState]int{}
 	for _, job := range page.Jobs {
 		counts[job.State]++
 	}
+
 	return page, counts, nil
 }
 
@@ -174,6 +191,7 @@ func (s *Server) parseQuery(r *http.Request, user *auth.User) (*history.Query, e
 	if order := params.Get("order"); order != "" && order != "asc" && order != "desc" {
 		return nil, badRequest("invalid order %q: must be asc or desc", order)
 	}
+
 	var err error
 	if q.Labels, err = parseLabelFilters(params); err != nil {
 		return nil, err
@@ -184,14 +202,17 @@ func (s *Server) parseQuery(r *http.Request, user *auth.User) (*history.Query, e
 	if q.Before, err = parseTime(params, "before", 24*time.Hour); err != nil {
 		return nil, err
 	}
+
 	if limit := params.Get("limit"); limit != "" {
 		if q.Limit, err = strconv.Atoi(limit); err != nil || q.Limit < 1 {
 			return nil, badRequest("invalid limit %q: must be an integer of at least 1", limit)
 		}
 	}
+
 	if namespace := params.Get("namespace"); namespace != "" {
 		q.Namespaces = []string{namespace}
 	}
+
 	return q, s.restrictQuery(r.Context(), user, q)
 }
 
@@ -204,6 +225,7 @@ func parseLabelFilters(params url.Values) (labels.Requirements, error) {
 	if len(selector) > maxSelectorLength {
 		return nil, badRequest("invalid labelSelector of %d characters: must be at most %d", len(selector), maxSelectorLength)
 	}
+
 	requirements, err := labels.ParseToRequirements(selector)
 	if err != nil {
 		return nil, badRequest("invalid labelSelector %q: %v; use a selector such as team=nlp,owner in (ana,bo)", selector, err)
@@ -211,6 +233,7 @@ func parseLabelFilters(params url.Values) (labels.Requirements, error) {
 	if strings.ContainsAny(selector, "<>") {
 		return nil, badRequest("invalid labelSelector %q: the operators < and > are not supported; use =, !=, in or notin", selector)
 	}
+
 	if queue := params.Get("queue"); queue != "" {
 		inQueue, err := labels.NewRequirement(trainer.LabelKueueQueueName, selection.Equals, []string{queue})
 		if err != nil {
@@ -218,6 +241,7 @@ func parseLabelFilters(params url.Values) (labels.Requirements, error) {
 		}
 		requirements = append(requirements, *inQueue)
 	}
+
 	return requirements, nil
 }
 
@@ -230,10 +254,12 @@ func parseTime(params url.Values, name string, dateOffset time.Duration) (time.T
 	if t, err := time.Parse(time.DateOnly, text); err == nil {
 		return t.Add(dateOffset), nil
 	}
+
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
 		return t, badRequest("invalid %s %q: must be a date such as 2026-03-01 or a timestamp such as 2026-03-01T12:00:00Z", name, text)
 	}
+
 	return t, nil
 }
 
@@ -244,11 +270,13 @@ func (s *Server) getFilterOptions(ctx context.Context, user *auth.User) (namespa
 	if err := s.restrictQuery(ctx, user, &visible); err != nil || visible.Namespaces != nil {
 		return visible.Namespaces, nil, err
 	}
+
 	err = s.withListLimit(ctx, user, func() (err error) {
 		if namespaces, err = s.Store.Namespaces(ctx); err == nil {
 			runtimes, err = s.Store.Runtimes(ctx)
 		}
 		return err
 	})
+
 	return namespaces, runtimes, err
 }

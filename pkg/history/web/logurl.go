@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -19,7 +20,8 @@ const logMargin = time.Minute
 
 // expand returns the link for a pod, and the variables that are not defined.
 func (u LogURL) expand(namespace, trainJob, pod string, start, end time.Time) (link string, unknown []string) {
-	start, end = start.Add(-logMargin).UTC(), end.Add(logMargin).UTC()
+	start = start.Add(-logMargin).UTC()
+	end = end.Add(logMargin).UTC()
 	values := map[string]string{
 		"namespace":   namespace,
 		"trainjob":    trainJob,
@@ -29,6 +31,7 @@ func (u LogURL) expand(namespace, trainJob, pod string, start, end time.Time) (l
 		"startMillis": strconv.FormatInt(start.UnixMilli(), 10),
 		"endMillis":   strconv.FormatInt(end.UnixMilli(), 10),
 	}
+
 	link = os.Expand(string(u), func(name string) string {
 		value, found := values[name]
 		if !found {
@@ -36,6 +39,7 @@ func (u LogURL) expand(namespace, trainJob, pod string, start, end time.Time) (l
 		}
 		return url.QueryEscape(value)
 	})
+
 	return link, unknown
 }
 
@@ -44,12 +48,14 @@ func (u LogURL) Validate() error {
 	if u == "" {
 		return nil
 	}
+
 	link, unknown := u.expand("namespace", "trainjob", "pod", time.Time{}, time.Time{})
 	if len(unknown) > 0 {
 		return fmt.Errorf("unknown variable %q: must be namespace, trainjob, pod, start, end, startMillis or endMillis", unknown[0])
 	}
-	if parsed, err := url.Parse(link); err != nil || (parsed.Scheme != "http" && parsed.Scheme != "https") {
+	if parsed, err := url.Parse(link); err != nil || !slices.Contains([]string{"http", "https"}, parsed.Scheme) {
 		return errors.New("must be a URL such as https://logs.example.com/?namespace=${namespace}&pod=${pod}")
 	}
+
 	return nil
 }

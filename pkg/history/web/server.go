@@ -83,15 +83,18 @@ func (s *Server) routes() map[string]handlerFunc {
 func (s *Server) Handler() (http.Handler, error) {
 	s.reads = httpserver.NewSemaphore(maxConcurrentReads, 1, maxQueuedReads)
 	s.lists = httpserver.NewSemaphore(maxConcurrentLists, maxListsPerTenant, maxQueuedLists)
+
 	mux := http.NewServeMux()
 	for pattern, handler := range s.routes() {
 		mux.HandleFunc(pattern, s.withAuth(handler))
 	}
+
 	static, err := fs.Sub(files, "static")
 	if err != nil {
 		return nil, err
 	}
 	mux.Handle("GET /static/", http.StripPrefix("/static/", http.FileServerFS(static)))
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
 		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
@@ -120,7 +123,7 @@ type httpError struct {
 func (e *httpError) Error() string { return e.message }
 
 func badRequest(format string, args ...any) error {
-	return &httpError{http.StatusBadRequest, fmt.Sprintf(format, args...)}
+	return &httpError{code: http.StatusBadRequest, message: fmt.Sprintf(format, args...)}
 }
 
 func (s *Server) withAuth(handler handlerFunc) http.HandlerFunc {
@@ -142,20 +145,24 @@ func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.As(err, &httpErr):
 	case errors.Is(err, auth.ErrUnauthenticated):
 		w.Header().Set("WWW-Authenticate", `Bearer realm="trainjob-history"`)
-		httpErr = &httpError{http.StatusUnauthorized, err.Error()}
+		httpErr = &httpError{code: http.StatusUnauthorized, message: err.Error()}
 	case errors.Is(err, auth.ErrTooManyRequests):
 		w.Header().Set("Retry-After", "5")
-		httpErr = &httpError{http.StatusTooManyRequests, err.Error()}
+		httpErr = &httpError{code: http.StatusTooManyRequests, message: err.Error()}
 	case errors.Is(err, history.ErrNotFound):
-		httpErr = &httpError{http.StatusNotFound, "The TrainJob was not found, or you do not have permission to get TrainJobs in its namespace."}
+		httpErr = &httpError{
+			code:    http.StatusNotFound,
+			message: "The TrainJob was not found, or you do not have permission to get TrainJobs in its namespace.",
+		}
 	case errors.Is(err, history.ErrInvalidCursor):
-		httpErr = &httpError{http.StatusBadRequest, err.Error()}
+		httpErr = &httpError{code: http.StatusBadRequest, message: err.Error()}
 	case r.Context().Err() != nil:
-		httpErr = &httpError{http.StatusServiceUnavailable, "The request timed out. Narrow the query or try again."}
+		httpErr = &httpError{code: http.StatusServiceUnavailable, message: "The request timed out. Narrow the query or try again."}
 	default:
 		klog.FromContext(r.Context()).Error(err, "Failed to handle request", "path", r.URL.Path)
-		httpErr = &httpError{http.StatusInternalServerError, "Internal error. Check the history server logs for details."}
+		httpErr = &httpError{code: http.StatusInternalServerError, message: "Internal error. Check the history server logs for details."}
 	}
+
 	var body []byte // Encoding a string cannot fail.
 	if isAPI(r) {
 		body, _ = json.Marshal(map[string]string{"error": httpErr.message})
@@ -182,7 +189,8 @@ type encodeFunc func(records []*history.Record) ([]byte, error)
 
 // serveRecords checks that user can read the given TrainJobs, and responds with their encoded records.
 func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request, user *auth.User, encode encodeFunc, uids ...string) error {
-	ctx, showLogs := r.Context(), make([]bool, len(uids))
+	ctx := r.Context()
+	showLogs := make([]bool, len(uids))
 	for i, uid := range uids {
 		summary, err := s.Store.Summary(ctx, types.UID(uid))
 		if err != nil {
@@ -195,6 +203,7 @@ func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request, user *auth
 			return err
 		}
 	}
+
 	// Release the semaphore before sending the response, because a slow client can block the write.
 	body, err := func() (_ []byte, err error) {
 		release, ok := s.reads.Acquire(ctx, user.Tenant())
@@ -202,6 +211,7 @@ func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request, user *auth
 			return nil, cmp.Or(ctx.Err(), auth.ErrTooManyRequests)
 		}
 		defer release()
+
 		records := make([]*history.Record, len(uids))
 		for i, uid := range uids {
 			if records[i], err = s.Store.Record(ctx, types.UID(uid)); err != nil {
@@ -212,11 +222,13 @@ func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request, user *auth
 				hideLogs(records[i])
 			}
 		}
+
 		return encode(records)
 	}()
 	if err == nil {
 		respond(w, r, http.StatusOK, body)
 	}
+
 	return err
 }
 
