@@ -157,6 +157,10 @@ webhook:
     # -- Get the serving certificate from cert-manager. By default, the controller manages its own.
     enabled: false
 
+savedLogs:
+  # -- Save the end of the log of each failed attempt in a ConfigMap. Grants the controller permission to read pod logs.
+  enabled: true
+
 progress:
   # -- Run the progress server, which records training progress in the TrainJob status. Requires the webhook.
   enabled: false

@@ -27,7 +27,7 @@ rules:
   verbs: [list, watch]
 # Manage runtime snapshots, MPI hostfiles and Flux scripts: create them, read one live after
 # AlreadyExists (get), and update a label or a hostfile (patch). The watch selects the label
-# trainer.kubeflow.org/trainjob-name, which RBAC cannot express.
+# trainer.kubeflow.org/trainjob-name, which RBAC cannot express. Saved logs use get, create and patch.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, patch]
@@ -46,7 +46,7 @@ rules:
   resources: [jobsets]
   verbs: [get, list, watch, create, update, patch, delete]
 # Watch the Jobs with JobSet's name label. Delete suspended Jobs that JobSet must recreate
-# before a resume, because a patch removed something from their pods or some ranks have exited.
+# before a resume, because a patch removed something from their pods or some have exited.
 # Also delete a previous attempt's Job if its foreground deletion waits for a lost pod.
 - apiGroups: [batch]
   resources: [jobs]
@@ -67,7 +67,7 @@ rules:
 - apiGroups: [scheduling.k8s.io]
   resources: [workloads, podgroups]
   verbs: [get, list, watch, create, update, delete]
-# Subtract succeeded ranks from a gang's minCount, so that a replacement pod can be scheduled.
+# Subtract succeeded pods from a gang's minCount, so that a replacement pod can be scheduled.
 - apiGroups: [scheduling.k8s.io]
   resources: [podgroups]
   verbs: [patch]

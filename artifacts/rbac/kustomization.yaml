@@ -5,6 +5,7 @@ kind: Kustomization
 resources:
 - service-account.yaml
 - controller.yaml
+- saved-logs.yaml
 - leader-election.yaml
 - external-runtimes.yaml
 - metrics-reader.yaml

@@ -43,6 +43,7 @@ var componentValues = map[string]string{
 	"without-kubeflow-roles":   "userRoles: {kubeflow: false}\n",
 	"without-kubernetes-roles": "userRoles: {kubernetes: false}\n",
 	"without-public-runtimes":  "userRoles: {publicRuntimes: false}\n",
+	"without-saved-logs":       "savedLogs: {enabled: false}\n",
 }
 
 func listSubdirectories(t *testing.T, dir string) []string {

@@ -134,6 +134,12 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 		}
 		return err
 	})
+	read("saved logs", func() error {
+		logs, err := c.savedLogs(ctx, job)
+		o.SavedLogs = logs.Attempts()
+
+		return err
+	})
 
 	// The edit role need not include runtimes and Workloads, which only add detail.
 	read("runtime", func() error { return ignoreForbidden(c.readRuntime(ctx, o)) })

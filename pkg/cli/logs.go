@@ -28,6 +28,9 @@ type logOptions struct {
 	previous  bool
 	tail      int64
 	since     time.Duration
+	attempt   int32
+	// hasAttempt reports whether --attempt is set.
+	hasAttempt func() bool
 
 	// omitPrefix prints the lines without the index of their pod.
 	omitPrefix bool
@@ -50,6 +53,9 @@ standard error. It exits when the TrainJob finishes, with code 0 only if it has 
   # Stream the logs of pod 0, starting with the last 20 lines
   kubectl trainjob logs bert --index=0 --tail=20 -f
 
+  # Print the saved log of the failed second attempt
+  kubectl trainjob logs bert --attempt=2
+
   # Include the dataset and model initializers
   kubectl trainjob logs bert --all-pods`,
 	}, l.run)
@@ -62,11 +68,15 @@ standard error. It exits when the TrainJob finishes, with code 0 only if it has 
 	flags.BoolVarP(&l.previous, "previous", "p", false, "If true, print the logs of the previous instance of each container.")
 	flags.Int64Var(&l.tail, "tail", -1, "Number of recent lines to print per container. Defaults to all lines.")
 	flags.DurationVar(&l.since, "since", 0, "Only print logs newer than a relative duration like 5s, 2m, or 3h. Defaults to all logs.")
+	l.addAttemptFlag(cmd)
 
 	return cmd
 }
 
 func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
+	if l.hasAttempt() {
+		return l.printAttempt(ctx, c, name)
+	}
 	if !l.follow {
 		return l.printOnce(ctx, c, name)
 	}
@@ -80,7 +90,7 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		return err
 	}
 
-	if len(f.streams) == 0 {
+	if len(f.streams) == 0 && !l.printLogOfDeletedPod(ctx, c, f.job) {
 		fmt.Fprintln(l.ErrOut, "Warning:", l.newNoLogsError(f.job, nil))
 	}
 
@@ -97,9 +107,6 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 	indexes := inspect.GetIndexes(objects)
 	pods := l.selectPods(objects.Pods, indexes)
 	started := slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool { return !hasStarted(pod, l.containerOf(pod)) })
-	if len(started) == 0 {
-		return l.newNoLogsError(objects.Job, pods)
-	}
 
 	var result error
 	for _, pod := range started {
@@ -113,6 +120,11 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 			fmt.Fprintf(l.ErrOut, "%s%s: %v\n", printer.prefix, pod.Name, err)
 			result = errAlreadyReported
 		}
+	}
+
+	printedSavedLog := l.printLogOfDeletedPod(ctx, c, objects.Job)
+	if len(started) == 0 && !printedSavedLog {
+		return l.newNoLogsError(objects.Job, pods)
 	}
 
 	return result

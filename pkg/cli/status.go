@@ -15,6 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 func newStatusCommand(o *options) *cobra.Command {
@@ -24,9 +25,10 @@ func newStatusCommand(o *options) *cobra.Command {
 		Short: "Show the status of TrainJobs",
 		Long: `Show the status of one or more TrainJobs.
 
-The output includes the state and its reason, progress, restarts and counted failures, the last
-failure, excluded nodes, elapsed time, the deadlines and TTL, whether the runtime has changed since
-the snapshot, the pods of the current attempt, and the TrainJob's recent events.`,
+The output includes the state and its reason, progress, restarts and counted failures, the cause of
+each failed attempt and the command for its log, excluded and avoided nodes, elapsed and lost time,
+the deadlines and TTL, whether the runtime has changed since the snapshot, the pods of the current
+attempt, and the TrainJob's recent events.`,
 		Example: `  # Show the status of the TrainJob bert
   kubectl trainjob status bert
 
@@ -40,6 +42,7 @@ the snapshot, the pods of the current attempt, and the TrainJob's recent events.
 		status := inspect.NewStatus(objects, time.Now())
 		return p.printView(status, func(out io.Writer) error { return printStatus(out, status, time.Now()) }, name)
 	})
+
 	p = o.addPrinter(cmd, "")
 	return cmd
 }
@@ -50,8 +53,8 @@ const maxEvents = 8
 // maxFailureLines is the maximum number of lines to print from the end of a termination message.
 const maxFailureLines = 20
 
-func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
-	w := &writer{out: out}
+// printFields prints the labeled lines at the top of the status.
+func printFields(w *writer, s *inspect.Status, now time.Time) {
 	w.printf("TrainJob %s/%s\n", s.Namespace, s.Name)
 	state := string(s.State)
 	if s.Reason != "" && s.Reason != state {
@@ -63,18 +66,21 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	if s.Terminating {
 		state += ", terminating"
 	}
+
 	printField(w, "State", state)
 	printField(w, "", s.Message)
 	if stall := s.Stall; stall != nil {
 		printField(w, "Stalled", fmt.Sprintf("%s for %s", stall.Reason, formatAge(stall.Since, now)))
 		printField(w, "", textIf(!strings.Contains(s.Message, stall.Message), stall.Message))
 	}
+
 	printRecovery(w, s, now)
 	if s.ManagedBy != "" {
 		printField(w, "Manager", s.ManagedBy+", which runs the pods elsewhere and reports only part of the status")
 	} else {
 		printField(w, "Runtime", formatRuntime(s.Runtime))
 	}
+
 	if q := s.Queue; q != nil {
 		admission := textIf(q.Admitted, ", admitted") + textIf(q.Cluster != "", " to cluster "+q.Cluster)
 		printField(w, "Queue", q.Name+admission+textIf(q.Message != "", ": "+q.Message))
@@ -85,19 +91,37 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	if s.TimeSpent != nil {
 		printField(w, "Time", s.TimeSpent.String())
 	}
+	if lost := s.TimeLost(); lost > 0 {
+		total := duration.HumanDuration(s.TimeSpent.Total())
+		printField(w, "Lost", fmt.Sprintf("%s of %s to restarts and stalls", duration.HumanDuration(lost), total))
+	}
+
 	printField(w, "Deadline", formatLimit(s.Deadline, ""))
 	if d := s.ProgressDeadlineSeconds; d != nil {
 		printField(w, textIf(s.Deadline == nil, "Deadline"), formatSeconds(int64(*d))+" stalled")
 	}
+
 	printField(w, "TTL", formatLimit(s.TTL, " after the TrainJob finishes"))
 	if p := s.Preflight; p != nil {
 		// The reason of a Pass or Skipped outcome only repeats the outcome.
 		reason := textIf(p.Reason != "" && report.Outcome(p.Outcome).WorseThan(report.Pass), ", "+p.Reason)
 		printField(w, "Preflight", p.Outcome+reason+textIf(p.Message != "", " ("+p.Message+")"))
 	}
+
 	if s.Progress != nil {
 		printField(w, "Progress", formatProgress(s.Progress))
 	}
+}
+
+func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
+	w := &writer{out: out}
+	printFields(w, s, now)
+
+	if err := printAttempts(w, s.Attempts, now); err != nil {
+		return err
+	}
+	printLogCommand(w, s)
+
 	shown := podsToPrint(s.Pods)
 	if err := printPods(w, shown); err != nil {
 		return err
@@ -111,21 +135,27 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	return w.err
 }
 
-// printRecovery prints the restarts, the last failure and the excluded nodes.
+// printRecovery prints the restarts, the last failure and the excluded and avoided nodes.
 func printRecovery(w *writer, s *inspect.Status, now time.Time) {
 	if s.Restarts > 0 || s.BackoffLimit != nil {
 		printField(w, "Restarts", formatRestarts(s, now))
 	}
+
 	if f := s.LastFailure; f != nil {
-		printField(w, "Failure", fmt.Sprintf("%s, %s ago", s.FailureSummary(), formatAge(f.Time, now)))
+		printField(w, "Failure", fmt.Sprintf("%s in attempt %d, %s ago", trainjob.DescribeFailure(f), f.Attempt, formatAge(f.Time, now)))
 		// The prefix distinguishes container output from the rest of the status.
-		lines := slices.Collect(strings.Lines(f.Message))
+		lines := slices.Collect(strings.Lines(inspect.FailureDetails(f)))
 		for _, text := range lines[max(0, len(lines)-maxFailureLines):] {
 			w.printf("%11s%s\n", "", strings.TrimSpace("| "+text))
 		}
 	}
+
 	for i, node := range s.Recovery.ExcludedNodes {
 		printField(w, textIf(i == 0, "Excluded"), fmt.Sprintf("node %s (%s)", node.Name, node.Reason))
+	}
+
+	for i, node := range s.Recovery.AvoidedNodes {
+		printField(w, textIf(i == 0, "Avoided"), fmt.Sprintf("node %s (%s)", node.Name, node.Reason))
 	}
 }
 
@@ -149,6 +179,7 @@ func podsToPrint(pods []inspect.Pod) []inspect.Pod {
 	if len(pods) <= maxPods {
 		return pods
 	}
+
 	var failed, waiting, healthy []inspect.Pod
 	for _, p := range pods {
 		switch {
@@ -160,6 +191,7 @@ func podsToPrint(pods []inspect.Pod) []inspect.Pod {
 			healthy = append(healthy, p)
 		}
 	}
+
 	return slices.Concat(failed, waiting, healthy)[:maxPods]
 }
 
@@ -175,6 +207,7 @@ func formatRuntime(r inspect.RuntimeState) string {
 	if r.Snapshot == "" {
 		return text + ", no snapshot yet" + textIf(r.Drift == inspect.RuntimeDeleted, "; runtime not found")
 	}
+
 	switch r.Drift {
 	case inspect.RuntimeUnchanged:
 		return text + ", unchanged since the snapshot"
@@ -183,6 +216,7 @@ func formatRuntime(r inspect.RuntimeState) string {
 	case inspect.RuntimeDeleted:
 		return text + ", deleted (the TrainJob uses the snapshot)"
 	}
+
 	return text + ", snapshot " + r.Snapshot
 }
 
@@ -207,9 +241,11 @@ func formatProgress(p *trainer.TrainerStatus) string {
 	if p.EstimatedRemainingSeconds != nil {
 		parts = append(parts, formatSeconds(int64(*p.EstimatedRemainingSeconds))+" remaining")
 	}
+
 	for _, m := range p.Metrics {
 		parts = append(parts, m.Name+" "+m.Value)
 	}
+
 	return strings.Join(parts, ", ")
 }
 
@@ -223,6 +259,7 @@ func printPods(out io.Writer, pods []inspect.Pod) error {
 	if len(pods) == 0 {
 		return nil
 	}
+
 	rows := [][]string{{"POD", "INDEX", "NODE", "STATE", "READY", "RESTARTS"}}
 	for _, p := range pods {
 		state := p.State
@@ -232,12 +269,14 @@ func printPods(out io.Writer, pods []inspect.Pod) error {
 		}
 		rows = append(rows, []string{p.Name, p.Index, p.NodeName, state, fmt.Sprint(p.Ready), fmt.Sprint(p.Restarts)})
 	}
+
 	if slices.ContainsFunc(pods, func(p inspect.Pod) bool { return p.Attempt > 1 }) {
 		rows[0] = append(rows[0], "ATTEMPT")
 		for i, p := range pods {
 			rows[i+1] = append(rows[i+1], fmt.Sprint(p.Attempt))
 		}
 	}
+
 	fmt.Fprintln(out)
 	return printTable(out, rows)
 }

@@ -39,7 +39,8 @@ func TestStalledJobStatus(t *testing.T) {
 		"": {
 			want: []string{
 				"Stalled:   PodsNotReady for 10m\n",
-				`Failure:   Attempt 1 (Error): rank 1 (pod "p" on node "n") failed with reason Error and exit code 1 in container "node", 30s ago` + "\n",
+				"Failure:   ValueError: HF_TOKEN=(masked) (pod 1, node n) in attempt 1, 30s ago\n",
+				"Lost:      10m of 130m to restarts and stalls\n",
 				"|   frame\n           | ValueError: HF_TOKEN=(masked)\n",
 				"Time:      45s pending, 120m running, 10m stalled\n",
 				"Deadline:  20m stalled\n",
@@ -103,7 +104,7 @@ func TestRestartingJobStatus(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, want := range []string{
-				restarts + tc.want + "\n", "Failure:   Attempt 2 (NodeFault): ", "Excluded:  node gpu-1 (GPULost)\n", job.Status.Message,
+				restarts + tc.want + "\n", "Failure:   GPULost (pod p) in attempt 2", "Excluded:  node gpu-1 (GPULost)\n", job.Status.Message,
 			} {
 				if n := strings.Count(out.String(), want); n != 1 {
 					t.Errorf("output contains %q %d times, want once:\n%s", want, n, &out)

@@ -40,6 +40,8 @@ type Config struct {
 	Namespace string
 	// DeadlineFrom specifies when the activeDeadlineSeconds of new TrainJobs starts counting.
 	DeadlineFrom trainer.DeadlineFrom
+	// SaveLogs specifies whether the logs of failed attempts are saved.
+	SaveLogs bool
 	// DrainTimeout is how long in-flight syncs may continue during shutdown.
 	DrainTimeout time.Duration
 }

@@ -25,6 +25,7 @@ const (
 	EventJobSetCreated           = "JobSetCreated"
 	EventJobSetRecreated         = "JobSetRecreated"
 	EventNodeAvoided             = "NodeAvoided"
+	EventLogNotSaved             = "LogNotSaved"
 	EventNodeExcluded            = "NodeExcluded"
 	EventPatchNotApplied         = "PatchNotApplied"
 	EventPreempted               = "Preempted"

@@ -52,6 +52,9 @@ func NewSummary(job *trainer.TrainJob) Summary {
 	s.QueueSeconds = int64(queue.Seconds())
 	s.RunSeconds = int64(run.Seconds())
 
+	if current.State == trainer.TrainJobPending && trainjob.IsRestarting(status) {
+		s.LastUpdateTime = time.Time{}
+	}
 	if status.TrainerStatus != nil {
 		s.Progress = status.TrainerStatus.ProgressPercentage
 	}
@@ -64,10 +67,7 @@ func cause(status *trainer.TrainJobStatus, current inspect.Transition) string {
 	failure := status.LastFailure
 	switch {
 	case current.State == trainer.TrainJobFailed && failure != nil && failure.Reason == current.Reason:
-		if line := trainjob.FailureLine(failure); line != "" {
-			return line
-		}
-		return textutil.FirstLine(current.Message)
+		return trainjob.DescribeFailure(failure)
 	case current.State != trainer.TrainJobFailed && status.BlockedBy != nil:
 		return textutil.FirstLine(status.BlockedBy.Message)
 	case current.State == trainer.TrainJobPending, current.State == inspect.StateStalled, current.State == trainer.TrainJobFailed:

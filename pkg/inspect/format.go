@@ -16,22 +16,28 @@ func TimeTicks(length time.Duration, intervals int) []time.Duration {
 			break
 		}
 	}
+
 	ticks := make([]time.Duration, length/step+1)
 	for i := range ticks {
 		ticks[i] = time.Duration(i) * step
 	}
+
 	return ticks
 }
 
 // FormatDuration formats d with its two largest units, as in "45s", "2m 30s", "3h" or "2d 4h".
 func FormatDuration(d time.Duration) string {
 	s := max(int64(d.Seconds()), 0)
-	values, units := []int64{s / 86400, s / 3600 % 24, s / 60 % 60, s % 60}, "dhms"
+	values := []int64{s / 86400, s / 3600 % 24, s / 60 % 60, s % 60}
+	units := "dhms"
 	for len(values) > 1 && values[0] == 0 {
-		values, units = values[1:], units[1:]
+		values = values[1:]
+		units = units[1:]
 	}
+
 	if len(values) > 1 && values[1] > 0 {
 		return fmt.Sprintf("%d%c %d%c", values[0], units[0], values[1], units[1])
 	}
+
 	return fmt.Sprintf("%d%c", values[0], units[0])
 }

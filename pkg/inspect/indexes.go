@@ -87,7 +87,8 @@ func LatestPods(pods []corev1.Pod) []*corev1.Pod {
 
 // AllPods returns a summary of each pod in the same order as SortPodsByIndex, including pods that were replaced.
 func AllPods(o *Objects) []Pod {
-	all, indexes := make([]Pod, 0, len(o.Pods)), GetIndexes(o)
+	all := make([]Pod, 0, len(o.Pods))
+	indexes := GetIndexes(o)
 	for _, pod := range SortPodsByIndex(o.Pods) {
 		all = append(all, summarizePod(pod, indexes))
 	}

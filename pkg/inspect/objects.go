@@ -25,6 +25,8 @@ type Objects struct {
 	Events []corev1.Event
 	// Transitions holds the state transitions that the history server recorded, oldest first. It can be empty.
 	Transitions []Transition
+	// SavedLogs lists the attempts that have a saved log.
+	SavedLogs []int32
 	// Queue is the Kueue admission state, or nil if the TrainJob is not managed by Kueue.
 	Queue *Queue
 	// ReadErrors contains one message for each resource that could not be read, usually for lack of permission.

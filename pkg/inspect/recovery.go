@@ -1,14 +1,16 @@
 package inspect
 
 import (
-	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 // TimeSpent is status.timeSpent, including the time in the current state.
@@ -17,8 +19,8 @@ type TimeSpent trainer.TimeSpent
 // String lists the nonzero values, for example "45s pending, 3h running".
 func (t *TimeSpent) String() string {
 	var parts []string
-	states := []string{"suspended", "pending", "running", "stalled"}
-	for i, seconds := range []int64{t.SuspendedSeconds, t.PendingSeconds, t.RunningSeconds, t.StalledSeconds} {
+	states := []string{"suspended", "pending", "running", "stalled", "restarting"}
+	for i, seconds := range []int64{t.SuspendedSeconds, t.PendingSeconds, t.RunningSeconds, t.StalledSeconds, t.RestartingSeconds} {
 		if seconds > 0 {
 			parts = append(parts, duration.HumanDuration(secondsToDuration(seconds))+" "+states[i])
 		}
@@ -26,18 +28,52 @@ func (t *TimeSpent) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// FailureSummary returns a one-line summary of LastFailure, excluding its message. LastFailure must not be nil.
-func (s *Status) FailureSummary() string {
-	return fmt.Sprintf("Attempt %d (%s): %s", s.LastFailure.Attempt, s.LastFailure.Category, summarizeFailure(*s.LastFailure))
+// Total returns the time in all states.
+func (t *TimeSpent) Total() time.Duration {
+	return secondsToDuration(t.SuspendedSeconds + t.PendingSeconds + t.RunningSeconds + t.StalledSeconds + t.RestartingSeconds)
 }
 
-// summarizeFailure describes a failure without its message, which can have many lines.
-func summarizeFailure(f trainer.Failure) string {
-	if f.Pod == "" {
-		return "failed with reason " + f.Reason
+// TimeLost returns the time lost to restarts and stalls. It does not include the work since the last checkpoint, which is unknown.
+func (s *Status) TimeLost() time.Duration {
+	if s.TimeSpent == nil {
+		return 0
 	}
-	f.Message = ""
-	return trainjob.DescribeFailure(&f)
+
+	return secondsToDuration(s.TimeSpent.StalledSeconds + s.TimeSpent.RestartingSeconds)
+}
+
+// attemptRecords returns a sanitized copy of status.attempts.
+func attemptRecords(job *trainer.TrainJob) []trainer.AttemptRecord {
+	records := slices.Clone(job.Status.Attempts)
+	for i := range records {
+		records[i].Message = redact.Sanitize(records[i].Message)
+		records[i].ExcusedError = redact.Sanitize(records[i].ExcusedError)
+	}
+
+	return records
+}
+
+// DescribeAttempt returns the cause of an ended attempt in one line.
+func DescribeAttempt(record trainer.AttemptRecord) string {
+	text := record.Message
+	if !record.Counted {
+		text += " (not counted)"
+	}
+	if record.ExcusedError != "" {
+		text += ". Also: " + record.ExcusedError
+	}
+
+	return text
+}
+
+// FailureDetails returns the message of a failure, without a first line that its description already contains.
+func FailureDetails(f *trainer.Failure) string {
+	first, rest, _ := strings.Cut(f.Message, "\n")
+	if strings.Contains(strings.ToLower(trainjob.DescribeFailure(f)), strings.ToLower(first)) {
+		return rest
+	}
+
+	return f.Message
 }
 
 // NextAttemptTime returns the earliest time at which the next attempt starts. It returns nil unless the TrainJob is

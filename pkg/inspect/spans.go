@@ -26,16 +26,15 @@ const (
 	PhaseStarting Phase = "Starting"
 	// PhaseRunning means that the TrainJob is Running, or that a pod's containers have started.
 	PhaseRunning Phase = "Running"
-	// PhaseRestarting means that an attempt has ended, and the pods of the next attempt do not exist yet.
+	// PhaseRestarting means that an attempt has ended, and the next one is not Running yet.
 	PhaseRestarting Phase = "Restarting"
 	// PhaseSuspended means that the TrainJob is suspended, which includes waiting for admission by Kueue.
 	PhaseSuspended Phase = "Suspended"
-	// PhaseStalled means that status.training.stall is set.
+	// PhaseStalled means that status.training.stall is set, or that a process hangs.
 	PhaseStalled Phase = "Stalled"
 )
 
-// Phases lists all phases in the order in which they appear in the chart legend. The first four add up to the queue
-// time, and the last two to the run time. See Durations.
+// Phases lists all phases in the order in which they appear in the chart legend.
 var Phases = []Phase{PhaseSuspended, PhaseScheduling, PhaseStarting, PhaseRestarting, PhaseRunning, PhaseStalled}
 
 // Span is a time interval with a single phase.
@@ -60,7 +59,11 @@ type Row struct {
 type Attempt struct {
 	// Number is 1 for the first attempt.
 	Number int32 `json:"number"`
-	// Failure is the root cause if the attempt failed.
+	// Cause describes in one line why the attempt failed, or is "".
+	Cause string `json:"cause,omitempty"`
+	// FailureTime is when the attempt failed, if it has a Cause.
+	FailureTime metav1.Time `json:"failureTime,omitzero"`
+	// Failure holds the details of the cause, if they were observed.
 	Failure *trainer.Failure `json:"failure,omitempty"`
 	Rows    []Row            `json:"rows,omitempty"`
 }
@@ -76,9 +79,30 @@ func (r *Row) add(phase Phase, start, end time.Time) {
 	}
 }
 
+// markStalled turns a Running span into a Stalled one from the start of a hang, if the hang was reported by the given time.
+func (r *Row) markStalled(start, reported time.Time) {
+	spans := r.Spans
+	r.Spans = nil
+
+	for _, span := range spans {
+		split := span.End.Time
+		if span.Phase == PhaseRunning && span.Start.Time.Before(reported) {
+			split = minTime(maxTime(start, span.Start.Time), split)
+		}
+
+		r.add(span.Phase, span.Start.Time, split)
+		r.add(PhaseStalled, split, span.End.Time)
+	}
+}
+
 // podTimes holds the times at which a pod entered each phase. If the pod never reached a phase, the timestamp defaults to
 // the end time.
-type podTimes struct{ created, scheduled, started, end time.Time }
+type podTimes struct {
+	created   time.Time
+	scheduled time.Time
+	started   time.Time
+	end       time.Time
+}
 
 // getPodTimes returns a pod's phase timestamps. They are clamped so that clock skew on the node cannot put them out of order.
 func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
@@ -87,28 +111,34 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 		if running := s.State.Running; running != nil {
 			started = minTime(started, running.StartedAt.Time)
 		} else if terminated := s.State.Terminated; terminated != nil {
-			started, finished = minTime(started, terminated.StartedAt.Time), maxTime(finished, terminated.FinishedAt.Time)
+			started = minTime(started, terminated.StartedAt.Time)
+			finished = maxTime(finished, terminated.FinishedAt.Time)
 		}
 	}
+
 	if started.IsZero() { // Simulated nodes and virtual kubelets may not report container states.
 		ready, _ := podinfo.ConditionTrueSince(pod, corev1.PodReady)
 		started = ready.Time
 	}
+
 	for _, s := range pod.Status.InitContainerStatuses {
 		if terminated := s.State.Terminated; terminated != nil && pod.Status.Phase == corev1.PodFailed {
 			finished = maxTime(finished, terminated.FinishedAt.Time)
 		}
 	}
+
 	if pod.Status.Phase == corev1.PodFailed && started.IsZero() && finished.IsZero() { // The kubelet rejected the pod.
 		finished = pod.CreationTimestamp.Time
 	}
 	if finished.IsZero() || pod.Status.Phase == corev1.PodRunning {
 		finished = timeOrZero(pod.DeletionTimestamp)
 	}
+
 	scheduled, _ := podinfo.ConditionTrueSince(pod, corev1.PodScheduled)
 	t := podTimes{created: pod.CreationTimestamp.Time, end: minTime(finished, now)}
 	t.scheduled = maxTime(t.created, minTime(minTime(scheduled.Time, started), t.end))
 	t.started = maxTime(t.scheduled, minTime(started, t.end))
+
 	return t
 }
 
@@ -118,6 +148,7 @@ func GPUHours(o *Objects, now time.Time) float64 {
 	if finished, ok := trainjob.FinishTime(o.Job); ok {
 		now = finished
 	}
+
 	var hours float64 // A Duration would overflow after 292 pod-years.
 	indexes := GetIndexes(o)
 	for i := range o.Pods {
@@ -126,44 +157,57 @@ func GPUHours(o *Objects, now time.Time) float64 {
 			hours += max(t.end.Sub(t.scheduled), 0).Hours()
 		}
 	}
+
 	return hours * float64(o.Job.Status.Resources.GPUsPerNode)
 }
 
 // getTransitions returns a TrainJob's state transitions. Any earlier transitions that were not recorded are inferred from
 // the status, which retains only the latest restart and the total time of all suspensions.
 func getTransitions(o *Objects) []Transition {
-	job, status := o.Job, &o.Job.Status
+	job := o.Job
+	status := &o.Job.Status
 	recorded := o.Transitions
 	if len(recorded) == 0 {
 		current := CurrentTransition(job)
 		current.Time = cmp.Or(current.Time, job.CreationTimestamp.Time)
 		recorded = []Transition{current}
 	}
+
 	var all []Transition
 	add := func(at time.Time, state trainer.TrainJobState) { all = append(all, Transition{Time: at, State: state}) }
-	created, started, resumed := job.CreationTimestamp.Time, timeOrZero(status.StartTime), timeOrZero(status.ResumeTime)
+	created := job.CreationTimestamp.Time
+	started := timeOrZero(status.StartTime)
+	resumed := timeOrZero(status.ResumeTime)
+
 	var suspended time.Duration
 	if status.TimeSpent != nil {
 		suspended = secondsToDuration(status.TimeSpent.SuspendedSeconds)
 	}
-	if trainjob.IsQueued(job) || !resumed.After(started) && suspended > 0 || started.IsZero() && trainjob.IsSuspended(job) {
+
+	suspendedBeforeStart := suspended > 0 && !resumed.After(started)
+	neverResumed := started.IsZero() && trainjob.IsSuspended(job)
+	if trainjob.IsQueued(job) || suspendedBeforeStart || neverResumed {
 		add(created, trainer.TrainJobSuspended)
 		suspended -= max(started.Sub(created), 0)
 	} else {
 		add(created, trainer.TrainJobPending)
 	}
+
 	add(started, trainer.TrainJobPending)
 	add(firstRunningTime(job), trainer.TrainJobRunning)
+
 	var interrupted time.Time
 	if suspended > 0 && resumed.After(started) {
 		interrupted = resumed
 		add(maxTime(resumed.Add(-suspended), started), trainer.TrainJobSuspended)
 		add(resumed, trainer.TrainJobPending)
 	}
+
 	if f := restartCause(job); f != nil {
 		interrupted = maxTime(interrupted, f.Time.Time)
 		all = append(all, Transition{Time: f.Time.Time, State: trainer.TrainJobPending, Reason: trainer.ReasonRestarting})
 	}
+
 	if !interrupted.IsZero() {
 		var running time.Time
 		for _, pod := range LatestPods(o.Pods) {
@@ -173,6 +217,7 @@ func getTransitions(o *Objects) []Transition {
 			add(running, trainer.TrainJobRunning)
 		}
 	}
+
 	all = slices.DeleteFunc(all, func(t Transition) bool { return t.Time.IsZero() || !t.Time.Before(recorded[0].Time) })
 	slices.SortStableFunc(all, func(a, b Transition) int { return a.Time.Compare(b.Time) })
 	return append(all, recorded...)
@@ -184,6 +229,7 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 	for i := range o.Pods {
 		pods[i] = getPodTimes(&o.Pods[i], end)
 	}
+
 	transitions = stateChangesAndRestarts(transitions)
 	row := Row{Name: "TrainJob"}
 	for i, t := range transitions {
@@ -191,20 +237,33 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 		if i+1 < len(transitions) && !transitions[i+1].Time.After(end) {
 			next = transitions[i+1]
 		}
+
 		switch t.State {
 		case trainer.TrainJobRunning, StateStalled:
 			row.add(Phase(t.State), t.Time, next.Time)
 		case trainer.TrainJobSuspended:
 			row.add(PhaseSuspended, t.Time, next.Time)
 		case trainer.TrainJobPending:
-			// A TrainJob becomes Pending when its pods start to fail, but the restart is reported once the attempt has ended.
-			if i > 0 && transitions[i-1].State == trainer.TrainJobRunning && next.Reason == trainer.ReasonRestarting {
+			if i > 0 && beginsRestart(transitions[i-1], t, next) {
 				t.Reason = trainer.ReasonRestarting
 			}
 			row.addPending(t, next, pods)
 		}
 	}
+
 	return row
+}
+
+// beginsRestart reports whether a Running TrainJob became Pending because of a failure. That happens when its pods start to
+// fail, but the reason is Restarting only once the controller has ended the attempt.
+func beginsRestart(previous, pending, next Transition) bool {
+	if previous.State != trainer.TrainJobRunning {
+		return false
+	}
+
+	hasNewFailure := pending.Failure != nil && !pending.Failure.Time.Time.Before(previous.Time)
+
+	return hasNewFailure || next.Reason == trainer.ReasonRestarting
 }
 
 // stateChangesAndRestarts omits the transitions that change only the reason, unless they begin a restart.
@@ -218,10 +277,15 @@ func stateChangesAndRestarts(transitions []Transition) []Transition {
 	return kept
 }
 
-// addPending divides the time from a Pending transition to the next transition into phases. After a restart, the TrainJob
-// is restarting until a pod is created. It is then scheduling until all of its pods have a node, and starting afterward.
+// addPending divides the time from a Pending transition to the next transition into phases. Unless it is restarting,
+// the TrainJob is scheduling until all of its pods have a node, and starting afterward.
 func (r *Row) addPending(pending, next Transition, pods []podTimes) {
-	var firstCreated, lastScheduled time.Time
+	if pending.Reason == trainer.ReasonRestarting {
+		r.add(PhaseRestarting, pending.Time, next.Time)
+		return
+	}
+
+	var lastScheduled time.Time
 	placed := false // true if a previously scheduled pod is still bound to a node
 	for _, pod := range pods {
 		if pod.scheduled.Before(pending.Time) {
@@ -229,17 +293,11 @@ func (r *Row) addPending(pending, next Transition, pods []podTimes) {
 		} else if pod.created.Before(next.Time) {
 			lastScheduled = maxTime(lastScheduled, pod.scheduled)
 		}
-		if !pod.created.Before(pending.Time) {
-			firstCreated = minTime(firstCreated, pod.created)
-		}
 	}
 
 	start := pending.Time
-	if pending.Reason == trainer.ReasonRestarting {
-		start = minTime(firstCreated, next.Time)
-		r.add(PhaseRestarting, pending.Time, start)
-	}
-	if lastScheduled.IsZero() && (placed || next.State == trainer.TrainJobRunning) {
+	hasNodes := placed || next.State == trainer.TrainJobRunning
+	if lastScheduled.IsZero() && hasNodes {
 		lastScheduled = start
 	}
 	lastScheduled = maxTime(start, minTime(lastScheduled, next.Time))
@@ -255,49 +313,90 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 			failures[t.Failure.Attempt] = t.Failure // Keep the latest failure, because the root cause can change as pods exit.
 		}
 	}
+
 	pods := map[int32][]*corev1.Pod{}
 	for _, pod := range SortPodsByIndex(o.Pods) {
 		n := trainjob.AttemptFromLabels(pod.Labels)
 		pods[n] = append(pods[n], pod)
 	}
+
 	numbers := slices.AppendSeq(slices.Collect(maps.Keys(pods)), maps.Keys(failures))
+	records := attemptRecords(o.Job)
+	for _, record := range records {
+		numbers = append(numbers, record.Attempt)
+	}
+
 	slices.Sort(numbers)
 	numbers = slices.Compact(numbers)
 	var all []Attempt
 	indexes := GetIndexes(o)
+
 	for i, n := range numbers {
 		attempt := Attempt{Number: n, Failure: failures[n]}
 		failed := i+1 < len(numbers) || GetState(o.Job) == trainer.TrainJobFailed
 		if failed && o.Job.Status.State == "" { // The upstream controller does not set status.state or report root causes.
 			attempt.Failure = firstContainerFailure(pods[n], indexes)
 		}
+		attempt.describe(records)
+
 		for _, pod := range pods[n] {
 			name := indexes.Label(pod)
 			if len(attempt.Rows) == 0 || attempt.Rows[len(attempt.Rows)-1].Name != name {
 				attempt.Rows = append(attempt.Rows, Row{Name: name})
 			}
-			row, t := &attempt.Rows[len(attempt.Rows)-1], getPodTimes(pod, end)
+
+			row := &attempt.Rows[len(attempt.Rows)-1]
+			t := getPodTimes(pod, end)
 			row.add(PhaseScheduling, t.created, t.scheduled)
 			row.add(PhaseStarting, t.scheduled, t.started)
 			row.add(PhaseRunning, t.started, t.end)
+
 			if attempt.Failure != nil && attempt.Failure.Pod == pod.Name {
 				row.Failures = append(row.Failures, attempt.Failure.Time)
 			}
 		}
 		all = append(all, attempt)
 	}
+
 	return all
+}
+
+// describe sets Cause and FailureTime. The records also cover the attempts that ended while the history server was down.
+func (a *Attempt) describe(records []trainer.AttemptRecord) {
+	if a.Failure != nil {
+		a.Cause = trainjob.DescribeFailure(a.Failure)
+		a.FailureTime = a.Failure.Time
+	}
+
+	for _, record := range records {
+		if record.Attempt == a.Number {
+			a.Cause = DescribeAttempt(record)
+			a.FailureTime = cmp.Or(a.FailureTime, record.EndTime)
+		}
+	}
 }
 
 // firstContainerFailure describes the first container that exited with a nonzero code. It returns nil if there is none.
 func firstContainerFailure(pods []*corev1.Pod, indexes Indexes) (first *trainer.Failure) {
 	for _, pod := range pods {
 		for _, s := range allContainerStatuses(pod) {
-			if t := s.State.Terminated; t != nil && t.ExitCode != 0 && (first == nil || t.FinishedAt.Before(&first.Time)) {
+			t := s.State.Terminated
+			if t == nil || t.ExitCode == 0 {
+				continue
+			}
+
+			if first == nil || t.FinishedAt.Before(&first.Time) {
 				first = &trainer.Failure{
-					Reason: cmp.Or(t.Reason, "Error"), Message: redact.Sanitize(t.Message), ExitCode: &t.ExitCode, Time: t.FinishedAt,
-					Pod: pod.Name, Node: pod.Spec.NodeName, Container: s.Name, Attempt: trainjob.AttemptFromLabels(pod.Labels),
+					Reason:    cmp.Or(t.Reason, "Error"),
+					Message:   redact.Sanitize(t.Message),
+					ExitCode:  &t.ExitCode,
+					Time:      t.FinishedAt,
+					Pod:       pod.Name,
+					Node:      pod.Spec.NodeName,
+					Container: s.Name,
+					Attempt:   trainjob.AttemptFromLabels(pod.Labels),
 				}
+
 				if result := workerhook.ParseResult(t.Message); result != nil {
 					first.Message = redact.Sanitize(result.Message)
 				}
@@ -307,12 +406,14 @@ func firstContainerFailure(pods []*corev1.Pod, indexes Indexes) (first *trainer.
 			}
 		}
 	}
+
 	return first
 }
 
 // minTime returns the earlier of two times, ignoring a zero time.
 func minTime(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	isEarlier := !b.IsZero() && b.Before(a)
+	if a.IsZero() || isEarlier {
 		return b
 	}
 	return a

@@ -48,6 +48,10 @@ type Status struct {
 	LastFailure *trainer.Failure       `json:"lastFailure,omitempty"`
 	Stall       *trainer.Stall         `json:"stall,omitempty"`
 	TimeSpent   *TimeSpent             `json:"timeSpent,omitempty"`
+	// Attempts is status.attempts.
+	Attempts []trainer.AttemptRecord `json:"attempts,omitempty"`
+	// SavedLogs lists the attempts that have a saved log.
+	SavedLogs []int32 `json:"savedLogs,omitempty"`
 	// ProgressDeadlineSeconds is the effective progress deadline, which may be inherited from the runtime.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 	// Deadline is measured from the TrainJob's creation or from when it was last resumed, as status.lifecycle specifies.
@@ -138,11 +142,13 @@ func GetState(job *trainer.TrainJob) trainer.TrainJobState {
 	if meta.IsStatusConditionTrue(job.Status.Conditions, string(trainer.TrainJobSuspended)) || trainjob.IsSuspended(job) {
 		return trainer.TrainJobSuspended
 	}
+
 	for _, s := range job.Status.JobsStatus {
 		if s.Ready > 0 {
 			return trainer.TrainJobRunning
 		}
 	}
+
 	return trainer.TrainJobPending
 }
 
@@ -150,40 +156,64 @@ func GetState(job *trainer.TrainJob) trainer.TrainJobState {
 func NewStatus(o *Objects, now time.Time) *Status {
 	job := o.Job
 	s := &Status{
-		Namespace: job.Namespace, Name: job.Name, CreationTime: job.CreationTimestamp,
-		State: GetState(job), Reason: job.Status.Reason, Message: job.Status.Message, LastTransitionTime: job.Status.LastTransitionTime,
-		Terminating: trainjob.IsBeingDeleted(job), Queue: o.Queue, Runtime: runtimeState(o),
-		NumNodes: job.Status.Resources.NumNodes, Restarts: job.Status.Restarts,
-		Preflight: job.Status.Preflight, Progress: job.Status.TrainerStatus.DeepCopy(), Jobs: job.Status.JobsStatus,
-		Events: summarizeEvents(o.Events), ReadErrors: o.ReadErrors,
+		Namespace:          job.Namespace,
+		Name:               job.Name,
+		CreationTime:       job.CreationTimestamp,
+		State:              GetState(job),
+		Reason:             job.Status.Reason,
+		Message:            job.Status.Message,
+		LastTransitionTime: job.Status.LastTransitionTime,
+		Terminating:        trainjob.IsBeingDeleted(job),
+		Queue:              o.Queue,
+		Runtime:            runtimeState(o),
+		NumNodes:           job.Status.Resources.NumNodes,
+		Restarts:           job.Status.Restarts,
+		Preflight:          job.Status.Preflight,
+		Progress:           job.Status.TrainerStatus.DeepCopy(),
+		Jobs:               job.Status.JobsStatus,
+		Events:             summarizeEvents(o.Events),
+		ReadErrors:         o.ReadErrors,
 	}
+
 	if condition := meta.FindStatusCondition(job.Status.Conditions, string(s.State)); condition != nil {
-		s.Reason, s.Message = cmp.Or(s.Reason, condition.Reason), cmp.Or(s.Message, condition.Message)
+		s.Reason = cmp.Or(s.Reason, condition.Reason)
+		s.Message = cmp.Or(s.Message, condition.Message)
 		if s.LastTransitionTime == nil {
 			s.LastTransitionTime = &condition.LastTransitionTime
 		}
 	}
+
 	s.BackoffLimit = trainjob.Limits(job).BackoffLimit
 	s.Recovery = ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
 	if s.BlockedBy = job.Status.BlockedBy.DeepCopy(); s.BlockedBy != nil {
 		s.BlockedBy.Message = redact.Sanitize(s.BlockedBy.Message)
 	}
+
 	s.Message = redact.Sanitize(s.Message)
 	s.LastFailure = lastFailure(job)
+	s.Attempts = attemptRecords(job)
+	s.SavedLogs = o.SavedLogs
+
 	if s.Stall = job.Status.GetStall().DeepCopy(); s.Stall != nil {
 		s.Stall.Message = redact.Sanitize(s.Stall.Message)
 	}
+
 	s.TimeSpent = (*TimeSpent)(trainjob.TimeSpent(&job.Status, now))
 	s.ProgressDeadlineSeconds = trainjob.Limits(job).ProgressDeadlineSeconds
+
 	isTraining := s.State == trainer.TrainJobRunning && s.Stall == nil
 	if s.Progress != nil && !isTraining {
 		s.Progress.EstimatedRemainingSeconds = nil // The estimate holds only while training continues.
 	}
+
 	s.Deadline, s.TTL = getLimits(job, now)
 	if !trainjob.IsManaged(job) {
 		s.ManagedBy = ptr.Deref(job.Spec.ManagedBy, "")
-		s.TTL, s.BackoffLimit, s.ProgressDeadlineSeconds = nil, nil, nil // MultiKueue does not pass these on to the worker cluster.
+		s.TTL = nil
+		s.BackoffLimit = nil
+		s.ProgressDeadlineSeconds = nil // MultiKueue does not pass these on to the worker cluster.
 	}
+
 	indexes := GetIndexes(o)
 	for _, pod := range LatestPods(o.Pods) {
 		s.Pods = append(s.Pods, summarizePod(pod, indexes))
@@ -191,6 +221,7 @@ func NewStatus(o *Objects, now time.Time) *Status {
 			s.Restarts = max(s.Restarts, trainjob.AttemptFromLabels(pod.Labels)-1)
 		}
 	}
+
 	return s
 }
 
@@ -203,12 +234,14 @@ func getLimits(job *trainer.TrainJob, now time.Time) (deadline, ttl *Limit) {
 			deadline.setExpiration(at, now)
 		}
 	}
+
 	if seconds := limits.TTLSecondsAfterFinished; seconds != nil {
 		ttl = &Limit{Seconds: int64(*seconds)}
 		if ended {
 			ttl.setExpiration(finished.Add(secondsToDuration(int64(*seconds))), now)
 		}
 	}
+
 	return deadline, ttl
 }
 
@@ -229,10 +262,12 @@ func runtimeState(o *Objects) RuntimeState {
 	if !trainjob.IsBuiltInRuntimeKind(kind) {
 		state.Kind = kind.String()
 	}
+
 	recorded := o.Job.Status.RuntimeSnapshot
 	if recorded != nil {
 		state.Snapshot = recorded.Name
 	}
+
 	digest := ""
 	switch {
 	case recorded != nil:
@@ -241,6 +276,7 @@ func runtimeState(o *Objects) RuntimeState {
 		state.Snapshot = o.Snapshot.Name
 		digest = runtimesnapshot.Digest(o.Snapshot.Data[runtimesnapshot.DataKey])
 	}
+
 	switch {
 	case o.RuntimeNotFound:
 		state.Drift = RuntimeDeleted
@@ -255,15 +291,24 @@ func runtimeState(o *Objects) RuntimeState {
 			state.Drift = RuntimeUnchanged
 		}
 	}
+
 	return state
 }
 
 func summarizePod(pod *corev1.Pod, indexes Indexes) Pod {
-	p := Pod{Name: pod.Name, ReplicatedJob: replicatedJobName(pod), Index: "-", NodeName: pod.Spec.NodeName, State: getPodState(pod)}
+	p := Pod{
+		Name:          pod.Name,
+		ReplicatedJob: replicatedJobName(pod),
+		Index:         "-",
+		NodeName:      pod.Spec.NodeName,
+		State:         getPodState(pod),
+	}
+
 	p.Attempt = trainjob.AttemptFromLabels(pod.Labels)
 	if index, ok := indexes.Get(pod); ok {
 		p.Index = strconv.Itoa(index)
 	}
+
 	_, p.Ready = podinfo.ConditionTrueSince(pod, corev1.PodReady)
 	for _, s := range allContainerStatuses(pod) {
 		p.Restarts += s.RestartCount
@@ -271,12 +316,17 @@ func summarizePod(pod *corev1.Pod, indexes Indexes) Pod {
 		if ended == nil {
 			ended = s.LastTerminationState.Terminated
 		}
+
 		if ended != nil && ended.ExitCode != 0 {
 			p.FailedContainers = append(p.FailedContainers, FailedContainer{
-				Container: s.Name, ExitCode: ended.ExitCode, Reason: ended.Reason, Message: textutil.FirstLine(redact.Sanitize(ended.Message)),
+				Container: s.Name,
+				ExitCode:  ended.ExitCode,
+				Reason:    ended.Reason,
+				Message:   textutil.FirstLine(redact.Sanitize(ended.Message)),
 			})
 		}
 	}
+
 	return p
 }
 
@@ -307,10 +357,15 @@ func summarizeEvents(events []corev1.Event) []Event {
 	for i := range events {
 		e := &events[i]
 		all = append(all, Event{
-			Time: podinfo.EventTime(e), Type: e.Type, Reason: e.Reason, Message: redact.Sanitize(e.Message),
-			Object: fmt.Sprintf("%s/%s", strings.ToLower(e.InvolvedObject.Kind), e.InvolvedObject.Name), Count: eventCount(e),
+			Time:    podinfo.EventTime(e),
+			Type:    e.Type,
+			Reason:  e.Reason,
+			Message: redact.Sanitize(e.Message),
+			Object:  fmt.Sprintf("%s/%s", strings.ToLower(e.InvolvedObject.Kind), e.InvolvedObject.Name),
+			Count:   eventCount(e),
 		})
 	}
+
 	slices.SortStableFunc(all, func(a, b Event) int { return a.Time.Compare(b.Time.Time) })
 	return all
 }

@@ -11,6 +11,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -50,6 +51,7 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 	if finished, ok := trainjob.FinishTime(job); ok {
 		now = finished
 	}
+
 	transitions := getTransitions(o)
 	t := &Timeline{
 		Namespace:  job.Namespace,
@@ -60,38 +62,50 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 		Attempts:   buildAttempts(o, transitions, now),
 		ReadErrors: o.ReadErrors,
 	}
+
 	for _, attempt := range t.Attempts {
-		if f := attempt.Failure; f != nil {
-			t.TrainJob.Failures = append(t.TrainJob.Failures, f.Time)
+		if attempt.Cause != "" {
+			t.TrainJob.Failures = append(t.TrainJob.Failures, attempt.FailureTime)
+		}
+		if f := attempt.Failure; f != nil && f.StallStartTime != nil {
+			t.TrainJob.markStalled(f.StallStartTime.Time, f.Time.Time)
 		}
 	}
+
 	// A TrainJob can also fail without a failed pod, for example by exceeding its deadline.
-	if n := len(t.Attempts); GetState(job) == trainer.TrainJobFailed && (n == 0 || t.Attempts[n-1].Failure == nil) {
+	lastAttemptFailed := len(t.Attempts) > 0 && t.Attempts[len(t.Attempts)-1].Failure != nil
+	if GetState(job) == trainer.TrainJobFailed && !lastAttemptFailed {
 		t.TrainJob.Failures = append(t.TrainJob.Failures, t.End)
 	}
+
 	t.addTrainJobEntries(o)
 	for _, span := range t.TrainJob.Spans {
 		if span.Phase == PhaseSuspended || span.Phase == PhaseStalled {
 			message := strings.ToLower(string(span.Phase)) + " for " + FormatDuration(span.Duration())
-			t.add(span.Start, "trainjob/"+job.Name, message, span.Phase == PhaseStalled)
+			t.add(Entry{Time: span.Start, Object: "trainjob/" + job.Name, Message: message, Warning: span.Phase == PhaseStalled})
 		}
 	}
+
 	for i := range o.Jobs {
 		t.addJobEntries(&o.Jobs[i])
 	}
+
 	for _, pod := range SortPodsByIndex(o.Pods) {
 		t.addPodEntries(pod)
 	}
+
 	for _, attempt := range t.Attempts {
-		if f := attempt.Failure; f != nil {
-			t.add(f.Time, "trainjob/"+job.Name, fmt.Sprintf("attempt %d: %s", f.Attempt, summarizeFailure(*f)), true)
+		if attempt.Cause != "" {
+			t.warn(attempt.FailureTime, "trainjob/"+job.Name, fmt.Sprintf("attempt %d: %s", attempt.Number, attempt.Cause))
 		}
 	}
+
 	for _, e := range summarizeEvents(o.Events) {
 		if e.Type == corev1.EventTypeWarning {
-			t.add(e.Time, e.Object, e.Reason+": "+textutil.FirstLine(e.Message), true)
+			t.warn(e.Time, e.Object, e.Reason+": "+textutil.FirstLine(e.Message))
 		}
 	}
+
 	slices.SortStableFunc(t.Entries, func(a, b Entry) int { return a.Time.Compare(b.Time.Time) })
 	return t
 }
@@ -104,39 +118,43 @@ func (t *Timeline) Position(at time.Time) float64 {
 	return math.Round(1e4*min(max(at.Sub(t.Start.Time).Seconds()/t.Duration().Seconds(), 0), 1)) / 100
 }
 
-func (t *Timeline) add(at metav1.Time, object, message string, warning bool) {
-	if !at.IsZero() {
-		t.Entries = append(t.Entries, Entry{Time: at, Object: object, Message: message, Warning: warning})
+func (t *Timeline) add(entry Entry) {
+	if !entry.Time.IsZero() {
+		t.Entries = append(t.Entries, entry)
 	}
 }
 
+func (t *Timeline) note(at metav1.Time, object, message string) {
+	t.add(Entry{Time: at, Object: object, Message: message})
+}
+
+func (t *Timeline) warn(at metav1.Time, object, message string) {
+	t.add(Entry{Time: at, Object: object, Message: message, Warning: true})
+}
+
 func (t *Timeline) addTrainJobEntries(o *Objects) {
-	job, status := o.Job, &o.Job.Status
+	job := o.Job
+	status := &o.Job.Status
 	object := "trainjob/" + job.Name
-	t.add(job.CreationTimestamp, object, "created", false)
+	t.note(job.CreationTimestamp, object, "created")
 	if o.Snapshot != nil {
-		t.add(o.Snapshot.CreationTimestamp, "configmap/"+o.Snapshot.Name, "runtime snapshot created", false)
+		t.note(o.Snapshot.CreationTimestamp, "configmap/"+o.Snapshot.Name, "runtime snapshot created")
 	}
 	if o.JobSet != nil {
-		t.add(o.JobSet.CreationTimestamp, "jobset/"+o.JobSet.Name, creationMessage(o.JobSet), false)
+		t.note(o.JobSet.CreationTimestamp, "jobset/"+o.JobSet.Name, creationMessage(o.JobSet))
 	}
-	for _, entry := range []struct {
-		at      *metav1.Time
-		message string
-	}{
-		{status.StartTime, "started"}, {status.FirstRunningTime, "running for the first time"}, {status.ResumeTime, "resumed"},
-		{job.DeletionTimestamp, "deletion requested"},
-	} {
-		if entry.at != nil {
-			t.add(*entry.at, object, entry.message, false)
-		}
-	}
+
+	t.note(ptr.Deref(status.StartTime, metav1.Time{}), object, "started")
+	t.note(ptr.Deref(status.FirstRunningTime, metav1.Time{}), object, "running for the first time")
+	t.note(ptr.Deref(status.ResumeTime, metav1.Time{}), object, "resumed")
+	t.note(ptr.Deref(job.DeletionTimestamp, metav1.Time{}), object, "deletion requested")
+
 	if status.Preflight != nil {
-		t.add(status.Preflight.Time, object, "preflight: "+status.Preflight.Outcome, false)
+		t.note(status.Preflight.Time, object, "preflight: "+status.Preflight.Outcome)
 	}
 	if finished, ok := trainjob.FinishTime(job); ok {
 		message := fmt.Sprintf("%s (%s)", trainjob.TerminalState(job), cmp.Or(status.Reason, "unknown reason"))
-		t.add(metav1.NewTime(finished), object, message, false)
+		t.note(metav1.NewTime(finished), object, message)
 	}
 }
 
@@ -150,24 +168,31 @@ func creationMessage(object metav1.Object) string {
 
 // addJobEntries adds timeline entries for a Job's creation and its terminal condition.
 func (t *Timeline) addJobEntries(child *batchv1.Job) {
-	t.add(child.CreationTimestamp, "job/"+child.Name, creationMessage(child), false)
+	t.note(child.CreationTimestamp, "job/"+child.Name, creationMessage(child))
 	if c := podinfo.JobFinishedCondition(child); c != nil {
-		t.add(c.LastTransitionTime, "job/"+child.Name, fmt.Sprintf("%s %s", c.Type, textutil.FirstLine(c.Message)), c.Type == batchv1.JobFailed)
+		message := fmt.Sprintf("%s %s", c.Type, textutil.FirstLine(c.Message))
+		t.add(Entry{
+			Time:    c.LastTransitionTime,
+			Object:  "job/" + child.Name,
+			Message: message,
+			Warning: c.Type == batchv1.JobFailed,
+		})
 	}
 }
 
 func (t *Timeline) addPodEntries(pod *corev1.Pod) {
 	object := "pod/" + pod.Name
 	if at, _ := podinfo.ConditionTrueSince(pod, corev1.PodScheduled); !at.IsZero() {
-		t.add(at, object, fmt.Sprintf("scheduled to node %q", pod.Spec.NodeName), false)
+		t.note(at, object, fmt.Sprintf("scheduled to node %q", pod.Spec.NodeName))
 	}
 	if at, _ := podinfo.ConditionTrueSince(pod, corev1.PodReady); !at.IsZero() {
-		t.add(at, object, "ready", false)
+		t.note(at, object, "ready")
 	}
+
 	for _, s := range allContainerStatuses(pod) {
 		if terminated := s.State.Terminated; terminated != nil {
-			t.add(terminated.FinishedAt, object, fmt.Sprintf("container %q exited with code %d", s.Name, terminated.ExitCode),
-				terminated.ExitCode != 0)
+			message := fmt.Sprintf("container %q exited with code %d", s.Name, terminated.ExitCode)
+			t.add(Entry{Time: terminated.FinishedAt, Object: object, Message: message, Warning: terminated.ExitCode != 0})
 		}
 	}
 }

@@ -87,7 +87,7 @@ func TestNewTimeline(t *testing.T) {
 	messages := strings.Join(reported, "; ")
 	from := 0
 	for _, part := range []string{"created", "started", `scheduled to node "gpu-1"`, "running for the first time", "exited with code 1",
-		`attempt 1: pod "first" failed`, "BackOff", "created for attempt 2", "exited with code 0", "Complete (Done)"} {
+		"attempt 1: Error (pod first)", "BackOff", "created for attempt 2", "exited with code 0", "Complete (Done)"} {
 		i := strings.Index(messages[from:], part)
 		if i < 0 {
 			t.Fatalf("got messages %q, want %q after offset %d", messages, part, from)
@@ -101,7 +101,7 @@ func TestNewTimeline(t *testing.T) {
 		t.Errorf("got end time %v, want the TrainJob's completion time", timeline.End)
 	}
 	expectRows(t, timeline,
-		"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Scheduling 50-51 Starting 51-55 Running 55-90 failed 45",
+		"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-55 Running 55-90 failed 45",
 		"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
 		"2 pod 0: Scheduling 50-51 Starting 51-55 Running 55-88")
 }
@@ -162,12 +162,12 @@ func TestTimelinePhases(t *testing.T) {
 		observe(20, trainer.TrainJobRunning)
 		status.Training = nil
 		observe(30, trainer.TrainJobRunning)
-		status.LastFailure = &trainer.Failure{Attempt: 1, Time: timeAt(40)}
+		status.LastFailure = &trainer.Failure{Reason: "Error", Attempt: 1, Time: timeAt(40)}
 		observe(40, trainer.TrainJobPending)
 		observe(50, trainer.TrainJobRunning)
-		status.LastFailure = &trainer.Failure{Attempt: 2, Time: timeAt(59)}
+		status.LastFailure = &trainer.Failure{Reason: "Error", Attempt: 2, Time: timeAt(59)}
 		expectRows(t, NewTimeline(o, builders.Time(60)),
-			"TrainJob: Suspended 0-10 Running 10-20 Stalled 20-30 Running 30-40 Starting 40-50 Running 50-60 failed 40 failed 59")
+			"TrainJob: Suspended 0-10 Running 10-20 Stalled 20-30 Running 30-40 Restarting 40-50 Running 50-60 failed 40 failed 59")
 	})
 }
 
@@ -177,7 +177,7 @@ func TestTimelineRestarts(t *testing.T) {
 		delete(o.Pods[0].Labels, trainer.LabelAttempt)
 		o.Pods[0].Labels[trainjob.LabelRestartAttempt], o.Pods[1].Labels[trainjob.LabelRestartAttempt] = "1", "0"
 		expectRows(t, NewTimeline(o, builders.Time(1000)),
-			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Scheduling 50-51 Starting 51-55 Running 55-90 failed 45",
+			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-55 Running 55-90 failed 45",
 			"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
 			"2 pod 0: Scheduling 50-51 Starting 51-55 Running 55-88")
 	})
@@ -213,7 +213,7 @@ func TestTimelineRestarts(t *testing.T) {
 			o.Transitions = append(o.Transitions, CurrentTransition(o.Job))
 		}
 		expectRows(t, NewTimeline(o, builders.Time(54)),
-			"TrainJob: Scheduling 0-5 Starting 5-45 Restarting 45-50 Scheduling 50-51 Starting 51-54 failed 45",
+			"TrainJob: Scheduling 0-5 Starting 5-45 Restarting 45-54 failed 45",
 			"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
 			"2 pod 0: Scheduling 50-51 Starting 51-54")
 	})

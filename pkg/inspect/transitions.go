@@ -35,31 +35,44 @@ type Transition struct {
 // The transition time is zero if it is not recorded in the status.
 func CurrentTransition(job *trainer.TrainJob) Transition {
 	status := &job.Status
-	t := Transition{Time: timeOrZero(status.LastTransitionTime), State: GetState(job), Reason: status.Reason, Message: status.Message}
+	t := Transition{
+		Time:    timeOrZero(status.LastTransitionTime),
+		State:   GetState(job),
+		Reason:  status.Reason,
+		Message: status.Message,
+	}
+
 	for _, c := range status.Conditions { // The upstream controller writes only conditions.
 		if c.Type == string(t.State) && t.Time.IsZero() {
-			t.Time, t.Reason, t.Message = c.LastTransitionTime.Time, cmp.Or(t.Reason, c.Reason), cmp.Or(t.Message, c.Message)
+			t.Time = c.LastTransitionTime.Time
+			t.Reason = cmp.Or(t.Reason, c.Reason)
+			t.Message = cmp.Or(t.Message, c.Message)
 		}
 	}
+
 	if !trainjob.IsFinished(job) {
 		if stall := status.GetStall(); stall != nil {
 			t.Time = stall.Since.Time
 			t.State = StateStalled
 		}
+
 		// A stalled TrainJob can recover without changing state. Only timeSpent records when it recovered.
 		if spent := status.TimeSpent; spent != nil {
 			t.Time = maxTime(t.Time, spent.LastUpdateTime.Time)
 		}
+
 		// The state does not change if an attempt fails before it is Running.
 		if f := restartCause(job); f != nil && t.State == trainer.TrainJobPending {
 			t.Time = maxTime(t.Time, f.Time.Time)
 		}
 	}
+
 	t.Attempt = status.Restarts + 1
 	t.Message = redact.Sanitize(t.Message)
 	if t.State != trainer.TrainJobRunning {
 		t.Failure = lastFailure(job)
 	}
+
 	return t
 }
 
@@ -86,8 +99,8 @@ func LastActivity(job *trainer.TrainJob) time.Time {
 }
 
 // Durations returns the queue time and run time of a TrainJob. For an unfinished TrainJob, they are measured up to now.
-// Queue time is the time spent in the Suspended or Pending state. Run time is the time spent in the Running state,
-// including stalls.
+// Queue time is the time spent in the Suspended or Pending state, excluding restarts. Run time is the time spent in
+// the Running state, including stalls.
 func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) {
 	if finished, ok := trainjob.FinishTime(job); ok {
 		now = finished
@@ -101,14 +114,17 @@ func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) 
 
 // firstRunningTime returns the time at which a TrainJob first became Running, or the zero time if it never ran.
 func firstRunningTime(job *trainer.TrainJob) time.Time {
-	status, state := &job.Status, GetState(job)
+	status := &job.Status
+	state := GetState(job)
 	if status.FirstRunningTime != nil || status.TimeSpent != nil || state == trainer.TrainJobPending || state == trainer.TrainJobSuspended {
 		return timeOrZero(status.FirstRunningTime)
 	}
+
 	// The TrainJob is managed by another controller that does not report the start time.
 	if status.State == "" {
 		return job.CreationTimestamp.Time
 	}
+
 	return timeOrZero(status.StartTime)
 }
 

@@ -161,7 +161,7 @@ var labelDocs = []struct {
 	{
 		label: "state",
 		text: "`Pending`, `Suspended`, `Running`, `Complete`, `Failed`, or `Unknown` before the first sync. " +
-			"For time spent: `Pending`, `Suspended`, `Running` or `Stalled`.",
+			"For time spent: `Pending`, `Suspended`, `Running`, `Stalled` or `Restarting`.",
 		values: timeSpentStates[:],
 	},
 	{

@@ -14,7 +14,7 @@ import (
 )
 
 // timeSpentStates are the values of the "state" label in the metrics for status.timeSpent.
-var timeSpentStates = [...]string{"Pending", "Suspended", "Running", "Stalled"}
+var timeSpentStates = [...]string{"Pending", "Suspended", "Running", "Stalled", "Restarting"}
 
 // withTimeSpent sets a TrainJob's namespace and its status.timeSpent as of 10 seconds before the scrape.
 func withTimeSpent(namespace string, timeSpent trainer.TimeSpent) builders.TrainJobOption {

@@ -171,6 +171,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 			total.SuspendedSeconds += spent.SuspendedSeconds
 			total.RunningSeconds += spent.RunningSeconds
 			total.StalledSeconds += spent.StalledSeconds
+			total.RestartingSeconds += spent.RestartingSeconds
 			namespaces[job.Namespace] = total
 		}
 
@@ -207,6 +208,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		gauge(c.timeSpent, float64(total.SuspendedSeconds), name, "Suspended")
 		gauge(c.timeSpent, float64(total.RunningSeconds), name, "Running")
 		gauge(c.timeSpent, float64(total.StalledSeconds), name, "Stalled")
+		gauge(c.timeSpent, float64(total.RestartingSeconds), name, "Restarting")
 	}
 
 	for _, timer := range Timers() {

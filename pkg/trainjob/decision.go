@@ -117,7 +117,7 @@ func RestartMessage(status *trainer.TrainJobStatus, js *jobset.JobSet) string {
 		message = fmt.Sprintf("Restarting after %d failures (attempt %d)", restarts, restarts+1)
 	}
 	if f := status.LastFailure; f != nil && f.Attempt == restarts {
-		return message + ": " + DescribeFailure(f)
+		return textutil.JoinSentences(DescribeFailure(f), message)
 	}
 	if c := meta.FindStatusCondition(js.Status.Conditions, string(jobset.JobSetRestarting)); c != nil && c.Status == metav1.ConditionTrue {
 		return message + ": " + c.Message
@@ -144,8 +144,8 @@ func controllerRestartMessage(status *trainer.TrainJobStatus) string {
 	if !found {
 		noun = "a failure"
 	}
-	return fmt.Sprintf("Restarting after %s (attempt %d, %d of %d retries used): %s",
-		noun, status.Restarts+1, status.Recovery.CountedFailures, *status.Lifecycle.BackoffLimit, DescribeFailure(f))
+	return fmt.Sprintf("%s. Restarting after %s (attempt %d, %d of %d retries used)",
+		DescribeFailure(f), noun, status.Restarts+1, status.Recovery.CountedFailures, *status.Lifecycle.BackoffLimit)
 }
 
 // restartingMessage returns the status message between two attempts.

@@ -22,21 +22,8 @@ func withRestarts(n int32) builders.JobSetOption {
 	return func(js *jobset.JobSet) { js.Status.Restarts = n }
 }
 
-func TestDescribeFailure(t *testing.T) {
-	for want, f := range map[string]trainer.Failure{
-		`no reports (NoProgress)`:            {Reason: "NoProgress", Message: "no reports"},
-		`pod "p" failed with reason Deleted`: {Reason: "Deleted", Pod: "p"},
-		`rank 0 (pod "p" on node "n") failed with reason Error and exit code 1 in container "node": ValueError: bad shape`: {
-			Reason: "Error", Index: new(int32(0)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)),
-			Message: "Traceback (most recent call last):\nValueError: bad shape\n==========\n",
-		},
-	} {
-		expectEqual(t, "description", want, DescribeFailure(&f))
-	}
-}
-
 func TestNextRecovery(t *testing.T) {
-	const crashText = `pod "p" failed with reason Error and exit code 1 in container "node"`
+	const crashText = "Exit code 1 (pod p)"
 	var (
 		ready, waiting = makeJobSet(builders.ReadyStatus("train")), makeJobSet(builders.ActiveStatus("train"))
 		completed      = copyJobSet(makeJobSet(builders.SucceededStatus("train")),
@@ -103,7 +90,7 @@ func TestNextRecovery(t *testing.T) {
 		},
 		"a restart ends the attempt and reports the cause": {
 			status: stopped, observed: Observed{JobSet: copyJobSet(waiting, withRestarts(1))},
-			want: pending, message: "Restarting after a failure (attempt 2): no reports (NoProgress). Waiting for the pods",
+			want: pending, message: "No reports. Restarting after a failure (attempt 2). Waiting for the pods",
 		},
 		"a restart does not report the cause of an earlier restart": {
 			status: stopped, observed: Observed{JobSet: copyJobSet(waiting, withRestarts(2))},
@@ -111,11 +98,11 @@ func TestNextRecovery(t *testing.T) {
 		},
 		"a crash is reported before the restart": {
 			status: training, observed: Observed{JobSet: waiting, Decision: crashed},
-			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods", attempt: first,
+			want: pending, message: crashText + ". Recovering from a failure in attempt 1. Waiting for the pods", attempt: first,
 		},
 		"a Job without pods is reported as recovering": {
 			status: training, observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train")), Decision: crashed},
-			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods to be replaced", attempt: first,
+			want: pending, message: crashText + ". Recovering from a failure in attempt 1. Waiting for the pods to be replaced", attempt: first,
 		},
 		"a failed JobSet includes the cause": {
 			status: training, observed: Observed{JobSet: failed, Decision: crashed},
@@ -135,7 +122,7 @@ func TestNextRecovery(t *testing.T) {
 		"the controller restarts a failed JobSet": {
 			status: training, observed: Observed{JobSet: copyJobSet(failed, singleAttempt), Decision: restart},
 			want:    "Pending/Restarting",
-			message: "Restarting after a failure (attempt 2, 1 of 3 retries used): " + crashText + ". Backing off until 2026-03-01T12:15:00Z",
+			message: crashText + ". Restarting after a failure (attempt 2, 1 of 3 retries used). Backing off until 2026-03-01T12:15:00Z",
 		},
 		"the controller restarts a completed JobSet": {
 			status: training, observed: Observed{JobSet: copyJobSet(completed, singleAttempt), Decision: restart}, want: "Pending/Restarting",

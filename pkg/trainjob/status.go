@@ -99,6 +99,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	}
 
 	applyDecision(next, observed)
+	recordAttempt(&job.Status, next, observed, timestamp)
 
 	state, reason, message := terminalState(observed, next)
 	if state == "" {
@@ -384,7 +385,7 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	}
 
 	if f != nil {
-		message = fmt.Sprintf("Recovering from a failure in attempt %d: %s. %s", f.Attempt, DescribeFailure(f), message)
+		message = fmt.Sprintf("%s. Recovering from a failure in attempt %d. %s", DescribeFailure(f), f.Attempt, message)
 	} else if restart := RestartMessage(next, js); restart != "" && next.Training == nil {
 		message = restart + ". " + message
 	}

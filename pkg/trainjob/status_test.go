@@ -206,7 +206,7 @@ func TestNextState(t *testing.T) {
 		},
 		"preflight failure": {
 			observed: Observed{JobSet: failedJobSet("FailedJobs"), Decision: preflight(2)},
-			want:     "Failed/BadGPU", message: "ECC errors (BadGPU). From JobSet",
+			want:     "Failed/BadGPU", message: "BadGPU: ECC errors. From JobSet",
 		},
 		"earlier preflight failure": {
 			observed: Observed{JobSet: failedJobSet("ReachedMaxRestarts"), Decision: preflight(1)},

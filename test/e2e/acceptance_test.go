@@ -87,7 +87,7 @@ func testCrash(a *acceptance) string {
 	last := a.processes - 1
 	pod := a.submitWithFaultInLastProcess(a.runtime("torch-distributed"), "os.kill(os.getpid(), 9)")
 	a.waitForFailureReason(trainer.FailureError)
-	a.expectRecovery(fmt.Sprintf("rank %d", last), "Signal 9 (SIGKILL)")
+	a.expectRecovery("Signal 9 (SIGKILL)")
 	a.checkLastFailure(pod, "Signal 9 (SIGKILL)")
 	a.checkCountedFailures(1)
 	return a.waitForEvent("Restarted")
@@ -103,7 +103,7 @@ func testHang(a *acceptance) string {
 	a.replaceInScript("dist.init_process_group", ignoreSIGTERM+"dist.init_process_group")
 	pod := a.submitWithFaultInLastProcess(spec, blockForever)
 	a.waitForFailureReason(string(trainer.StallNoProgress))
-	a.expectRecovery(fmt.Sprintf("process rank %d has not joined all_reduce; it is at %s in main", last, a.lineOf(blockForever)), pod.Name)
+	a.expectRecovery(fmt.Sprintf("Hang at %s in main (rank %d, node %s)", a.lineOf(blockForever), last, pod.Spec.NodeName))
 	a.checkProcess(int32(last), pod)
 	a.checkCountedFailures(1)
 	return a.waitForEvent("Restarted")
@@ -123,7 +123,7 @@ func testEvict(a *acceptance) string {
 	a.checkResumed()
 	a.checkRestarts(2)
 	a.checkCountedFailures(0)
-	return a.waitForEvent("Restarted", "Evicted")
+	return a.waitForEvent("Restarted", "was evicted")
 }
 
 func testSuspend(a *acceptance) string {

@@ -55,7 +55,7 @@ func testCollectiveTimeout(t *testing.T) {
 	r.submitWithFault(1, blockForever)
 	pod := r.pod(0)
 	r.waitForFailureReason(string(trainer.StallNoProgress))
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Process rank 1 has not joined all_reduce; it is at "+r.lineOf(blockForever))
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Hang at "+r.lineOf(blockForever))
 	r.checkProcess(1, pod)
 }
 
@@ -65,7 +65,7 @@ func testStoppedProcess(t *testing.T) {
 	r.start()
 	pod := r.signal(1, syscall.SIGSTOP)
 	r.waitForFailureReason(string(trainer.StallNoProgress))
-	r.expectRecovery("process rank 1 did not respond", pod.Name)
+	r.expectRecovery("Hang: rank 1 did not respond", "node "+pod.Spec.NodeName)
 	r.checkProcess(1, pod)
 }
 
@@ -90,7 +90,7 @@ func (r *recovery) expectException(rank int32) {
 	r.submitWithFault(rank, raiseException)
 	pod := r.pod(1)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, fmt.Sprintf("Process rank %d", rank), exceptionLine)
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, fmt.Sprintf("(rank %d, ", rank), exceptionLine)
 	r.checkProcess(rank, pod)
 	if message := r.getJob().Status.LastFailure.Message; !strings.Contains(message, `File "/tmp/train.py"`) {
 		r.t.Errorf("got the failure message %q, want a traceback", message)
@@ -102,8 +102,8 @@ func testHookDisabled(t *testing.T) {
 	r.disableHook()
 	r.submitWithFault(5, raiseException)
 	status := r.waitForRestartOrFailure()
-	if status.LastFailure.Rank != nil || strings.Contains(status.Message, "SIGTERM") {
-		t.Errorf("got message %q, want neither a process rank nor the signal that stopped its siblings", status.Message)
+	if strings.Contains(status.Message, " at train.py:") || strings.Contains(status.Message, "SIGTERM") {
+		t.Errorf("got message %q, want neither the hook's location nor the signal that stopped its siblings", status.Message)
 	}
 	t.Log(status.Message)
 }

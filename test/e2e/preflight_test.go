@@ -280,8 +280,8 @@ func TestPreflightFatalFailure(t *testing.T) {
 		}).
 		then("its status reports only the node that runs pod 2", func(s *scenario) {
 			pod := s.pod(2)
-			want := fmt.Sprintf("Pod 2 (pod %q on node %q) failed with reason StorageMissing", pod.Name, pod.Spec.NodeName)
-			if message := s.getJob().Status.Message; !strings.HasPrefix(message, want) {
+			want := fmt.Sprintf("(pod 2, node %s)", pod.Spec.NodeName)
+			if message := s.getJob().Status.Message; !strings.HasPrefix(message, "StorageMissing: ") || !strings.Contains(message, want) {
 				s.t.Errorf("got message %q, want it to start with %q", message, want)
 			}
 		})

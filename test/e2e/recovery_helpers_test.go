@@ -159,10 +159,10 @@ func (r *recovery) waitForInjection() {
 	r.injected = lines[slices.IndexFunc(lines, func(line testbed.LogLine) bool { return line.Text == faultMarker })].Time
 }
 
-// signal sends a signal to the training process of a rank, and returns its pod.
-func (r *recovery) signal(rank int, signal syscall.Signal) *corev1.Pod {
+// signal sends a signal to the training process of the pod with an index, and returns that pod.
+func (r *recovery) signal(index int, signal syscall.Signal) *corev1.Pod {
 	r.t.Helper()
-	pod := r.pod(rank)
+	pod := r.pod(index)
 	r.injected = time.Now()
 	if err := testbed.SignalWorker(pod, signal); err != nil {
 		r.t.Fatal(err)
@@ -243,16 +243,16 @@ func (r *recovery) logTimings(outcome string, at time.Time, message string) {
 // contains the given strings.
 func (s *scenario) checkLastFailure(pod *corev1.Pod, texts ...string) {
 	s.t.Helper()
-	rank, rankErr := strconv.Atoi(pod.Annotations[batchv1.JobCompletionIndexAnnotation])
+	index, indexErr := strconv.Atoi(pod.Annotations[batchv1.JobCompletionIndexAnnotation])
 	attempt, attemptErr := strconv.Atoi(pod.Labels[trainer.LabelAttempt])
-	if err := errors.Join(rankErr, attemptErr); err != nil {
+	if err := errors.Join(indexErr, attemptErr); err != nil {
 		s.t.Fatal(err)
 	}
 	want := &trainer.Failure{
 		Category:      trainer.CategoryError,
 		Reason:        trainer.FailureError,
 		ReplicatedJob: pod.Labels[jobset.ReplicatedJobNameKey],
-		Index:         new(int32(rank)),
+		Index:         new(int32(index)),
 		Pod:           pod.Name,
 		Node:          pod.Spec.NodeName,
 		Container:     pod.Spec.Containers[0].Name,
@@ -290,7 +290,7 @@ func (r *recovery) checkProcess(rank int32, pod *corev1.Pod) {
 	r.t.Helper()
 	f := r.getJob().Status.LastFailure
 	if ptr.Deref(f.Rank, -1) != rank || f.Pod != pod.Name || f.Node != pod.Spec.NodeName {
-		r.t.Errorf("got the last failure %+v, want process rank %d in pod %s on node %s", f, rank, pod.Name, pod.Spec.NodeName)
+		r.t.Errorf("got the last failure %+v, want rank %d in pod %s on node %s", f, rank, pod.Name, pod.Spec.NodeName)
 	}
 }
 

@@ -57,7 +57,7 @@ func testException(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", withBackoffLimit(1))
 	r.submitWithFault(1, raiseException)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Process rank 1", "exit code 1", exceptionLine)
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "(rank 1, ", exceptionLine)
 	r.checkLastFailure(r.pod(1), `File "/tmp/train.py"`, exceptionLine)
 	r.checkRestarts(1)
 	r.checkResumed()
@@ -72,7 +72,7 @@ func testExceptionWithoutHook(t *testing.T) {
 	r.replaceInScript("exec torchrun", "exec python /usr/local/bin/torchrun")
 	r.submitWithFault(1, raiseException)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Rank 1", exceptionLine)
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, " 1, node ", exceptionLine)
 }
 
 func testOutOfMemory(t *testing.T) {
@@ -81,7 +81,7 @@ func testOutOfMemory(t *testing.T) {
 	})
 	r.submitWithFault(1, "torch.ones(2**31, dtype=torch.uint8)")
 	r.waitForFailureReason(trainer.FailureOOMKilled)
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Rank 1", "OOMKilled", "memory limit is 1Gi")
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "(pod 1, ", "OOMKilled", "memory limit is 1Gi")
 }
 
 // testKilledRank verifies that the killed rank is reported as the cause of the failure. Rank 0 exits with the same code,
@@ -165,7 +165,7 @@ exec mpirun.openmpi --allow-run-as-root --bind-to none -x EPOCHS -x OMP_NUM_THRE
 	r.start()
 	r.signal(1, syscall.SIGSTOP)
 	r.waitForFailureReason(string(trainer.StallPodsNotReady))
-	r.expectRecovery("job-node-0-", "not ready")
+	r.expectRecovery("(pod ", "not ready")
 }
 
 // A finalizer keeps a terminated pod of the first attempt in the API, which must not block the next attempt.
@@ -199,7 +199,7 @@ func testOnePodEvicted(t *testing.T) {
 	pod := r.pod(1)
 	r.evict(*pod)
 	r.waitForFailureReason(trainer.FailureEvicted)
-	r.expectRecovery("rank 1", "Evicted")
+	r.expectRecovery("Pod 1 was evicted")
 	r.checkDisruption(pod, trainer.FailureEvicted)
 	r.checkCountedFailures(0)
 }
@@ -209,6 +209,6 @@ func testAllPodsEvicted(t *testing.T) {
 	r := newEvictionScenario(t)
 	r.evict(r.pods()...)
 	r.waitForFailureReason(trainer.FailureEvicted)
-	r.expectRecovery("Evicted")
+	r.expectRecovery("was evicted")
 	r.checkCountedFailures(0)
 }

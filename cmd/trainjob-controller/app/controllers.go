@@ -50,6 +50,7 @@ func NewControllerConfig(
 		Metrics:       m,
 		Namespace:     o.WatchNamespace,
 		DeadlineFrom:  deadlineFromValues[o.ActiveDeadlineFrom],
+		SaveLogs:      o.SaveLogs,
 		DrainTimeout:  leader.DrainTimeout(o.LeaderElection),
 	}, shared, nil
 }

@@ -53,6 +53,7 @@ type Options struct {
 	WatchNamespace       string
 	ExternalRuntimeKinds []string
 	ActiveDeadlineFrom   string
+	SaveLogs             bool
 
 	BindAddress string
 	Profiling   bool
@@ -94,6 +95,7 @@ func NewOptions() *Options {
 		JobSetSyncs:        10,
 		LifecycleSyncs:     20,
 		ActiveDeadlineFrom: "creation",
+		SaveLogs:           true,
 		BindAddress:        ":8080",
 		Metrics:            metricsserver.Options{Secure: true, BindAddress: ":8443"},
 		Webhook: WebhookOptions{
@@ -139,6 +141,8 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom,
 		"Start time for activeDeadlineSeconds. One of: creation (includes time spent suspended), resume (the timer is reset on "+
 			"each resume). Applies only to new TrainJobs.")
+	fs.BoolVar(&o.SaveLogs, "save-logs", o.SaveLogs,
+		"If true, save the end of the log of each failed attempt in a ConfigMap. Requires permission to get pods and pods/log.")
 
 	fs = sections.FlagSet("serving")
 	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress,

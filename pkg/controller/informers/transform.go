@@ -69,6 +69,7 @@ func TrimTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 	status.Training, status.Preflight, status.BlockedBy, status.Elastic = nil, nil, nil, nil
 	status.StartTime, status.FirstRunningTime, status.ResumeTime = nil, nil, nil
 	status.Recovery, status.RuntimeSnapshot = nil, nil
+	status.Attempts = nil
 	intern(&status.Reason)
 	if status.LastFailure != nil {
 		status.LastFailure.Message = ""

@@ -17,6 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/controller/gang"
 	"github.com/trainjob/controller/pkg/controller/informers"
+	"github.com/trainjob/controller/pkg/controller/logsaver"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -30,6 +31,7 @@ type Controller struct {
 	controller.Config
 	queue          *controller.Queue
 	gangs          *gang.Manager
+	logs           *logsaver.Saver
 	progress       *ProgressServer
 	snapshotErrors *controller.SnapshotErrors
 	state          controller.Store[jobState]
@@ -81,6 +83,7 @@ func NewController(config controller.Config, snapshotErrors *controller.Snapshot
 	}
 	c.queue = controller.NewQueue(metrics.QueueJobSet, &c.Config, c.syncHandler)
 	c.gangs = gang.NewManager(&c.Config, c.queue.Add)
+	c.logs = logsaver.New(&c.Config, c.queue.Add)
 	snapshotErrors.OnChange = c.queue.Add
 	c.earlyFailures = watchEarlyFailures(config.Informers.Pods, config.Clock)
 	return c

@@ -38,7 +38,7 @@ func TestLastFailureAfterPodDeletion(t *testing.T) {
 		remove(f, builders.Pod(f.jobSet(), "p0"))
 		f.editJobSet(builders.Jobs(builders.ActiveStatus("node")), func(js *jobset.JobSet) { js.Status.Restarts = 1 })
 		f.sync(writeStatus)
-		f.ExpectEvents(`Warning Restarted Restarting after a failure (attempt 2): pod "p0" on node "node-p0" failed with reason Error and exit code 1`)
+		f.ExpectEvents(`Warning Restarted Exit code 1 (pod p0, node node-p0). Restarting after a failure (attempt 2)`)
 		f.sync()
 	})
 

@@ -31,6 +31,7 @@ import (
 // must be recomputed, or zero.
 func (c *Controller) observeAttempt(o *observation, js *jobset.JobSet, children podinfo.Children, observed *trainjob.Observed) time.Duration {
 	in := recovery.Input{Job: trainjob.WithRunPolicy(o.job, o.runPolicy), JobSet: js, Children: children, Now: o.now}
+	in.LogErrors = c.logs.Errors(o.job)
 	if c.progress != nil && c.progress.State != nil {
 		in.ProgressServer = c.progress.State()
 		in.ProgressServer.AvailableSince = trainjob.LatestTime(in.ProgressServer.AvailableSince, o.state.statusRejected)

@@ -69,8 +69,8 @@ func TestRestart(t *testing.T) {
 		first := f.jobSet()
 		f.failJobSet(f.exited(1))
 		f.sync(confirmedWrite...)
-		f.expectState("Pending/Restarting", "attempt 2, 1 of 1 retries used", `pod "p1"`)
-		f.ExpectEvents(`Normal NodeAvoided An attempt failed on node "node-p1"`, "Warning Restarted Restarting after a failure")
+		f.expectState("Pending/Restarting", "attempt 2, 1 of 1 retries used", "(pod p1, ")
+		f.ExpectEvents(`Normal NodeAvoided An attempt failed on node "node-p1"`, "Warning Restarted Exit code 1 (pod p1, node node-p1). Restarting after a failure")
 		f.ExpectCount(1, "restarts_total", "Error")
 
 		f.restart()
@@ -88,7 +88,7 @@ func TestRestart(t *testing.T) {
 		f.startPods()
 		f.failJobSet(f.exited(1))
 		f.sync(confirmedWrite...)
-		f.expectState("Failed/Error", `Pod "p1" on node "node-p1" failed with reason Error`, "backoffLimit of 1")
+		f.expectState("Failed/Error", "Exit code 1 (pod p1, node node-p1)", "backoffLimit of 1")
 		ct.Expect(t, "restarts", 1, f.job().Status.Restarts)
 		f.sync()
 	})
@@ -168,7 +168,8 @@ func TestRestart(t *testing.T) {
 			pod.Status = corev1.PodStatus{Phase: corev1.PodFailed, Reason: "UnexpectedAdmissionError"}
 		})
 		f.sync(confirmedWrite...)
-		f.ExpectEvents(`Warning NodeAvoided Node "node-p1"`, "Warning Restarted Restarting after a node fault (attempt 2, 0 of 1 retries used)")
+		f.ExpectEvents(`Warning NodeAvoided Node "node-p1"`,
+			"Warning Restarted UnexpectedAdmissionError (pod p1, node node-p1). Restarting after a node fault (attempt 2, 0 of 1 retries used)")
 		f.ExpectCount(1, "node_faults_total", "node-p1")
 		f.ExpectCount(1, "restarts_total", "NodeFault")
 	})
@@ -189,7 +190,7 @@ func TestRestart(t *testing.T) {
 		}
 		f.SetLive(builders.Pod(js, "p0", f.exited(0)), builders.Pod(js, "p1", f.exited(0), shutDown), builders.Job(js, "node", withSucceededPods(2)))
 		f.sync(confirmedWrite...)
-		f.expectState("Pending/Restarting", "NodeShutdown")
+		f.expectState("Pending/Restarting", "shutdown of node")
 	})
 }
 
@@ -207,7 +208,7 @@ func TestProgressDeadline(t *testing.T) {
 		f.ExpectEvents("Warning Stalled")
 		f.Step(30 * time.Second)
 		f.sync(confirmedWrite...)
-		f.expectState("Failed/PodsNotReady", `Pod "p1"`, "60 seconds")
+		f.expectState("Failed/PodsNotReady", "(pod p1, ", "60 seconds")
 		f.ExpectEvents("Warning ProgressDeadlineExceeded", "Warning Failed")
 		f.ExpectCount(1, "progress_deadline_exceeded_total", "PodsNotReady")
 	})

@@ -13,6 +13,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/controller/logsaver"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -37,6 +38,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 	observed.DeadlineFrom = c.DeadlineFrom
 	requeueAfter := c.observeAttempt(o, o.jobSet, o.children, &observed)
 	next := trainjob.Next(o.job, observed, o.now)
+	c.logs.Observe(ctx, o.attempt(observed))
 
 	if wait := c.waitForPodCache(o, next, observed); wait > 0 {
 		return wait, nil
@@ -56,9 +58,17 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 	}
 
 	if needsConfirmation(o.job, next, observed) {
+		if wait := c.logs.Save(ctx, o.attempt(observed), o.now); wait > 0 {
+			return wait, nil
+		}
 		if err := c.confirmAttempt(ctx, o, &observed); err != nil {
 			return requeueAfter, err
 		}
+		// The live objects can show another root cause.
+		if wait := c.logs.Save(ctx, o.attempt(observed), o.now); wait > 0 {
+			return wait, nil
+		}
+
 		next = trainjob.Next(o.job, observed, o.now)
 	}
 
@@ -68,6 +78,11 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 	c.forgetFailedPods(o)
 
 	return requeueAfter, nil
+}
+
+// attempt returns the input of the log saver.
+func (o *observation) attempt(observed trainjob.Observed) logsaver.Attempt {
+	return logsaver.Attempt{Job: o.job, JobSet: o.jobSet, Children: o.children, Decision: observed.Decision}
 }
 
 // followsLastWrite reports whether it is too soon after the last status write for the next one, and when to try again.

@@ -54,6 +54,8 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	job := c.Informers.TrainJob(key)
 	if job == nil {
 		c.state.Delete(key)
+		c.logs.Forget(key)
+
 		return 0, nil
 	}
 

@@ -77,7 +77,7 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 
 	query := selectPage(order.column, index, "TRUE")
 	if order.activeStates != "" {
-		current := fmt.Sprintf("%s + %d - counted_until / 1000000", order.column, q.Now.Unix())
+		current := fmt.Sprintf("%s + COALESCE(%d - NULLIF(counted_until, 0) / 1000000, 0)", order.column, q.Now.Unix())
 		query = selectPage(order.column, index, "state NOT IN "+order.activeStates) + " UNION ALL " +
 			selectPage(current, "state", "state IN "+order.activeStates)
 	}

@@ -23,8 +23,8 @@ import (
 
 // Limits on the size of the TrainJob page. They do not apply to the JSON API.
 const (
-	maxAttempts    = 10 // the most recent attempts are shown
-	maxAttemptRows = 16 // the failed rank is always shown
+	maxAttempts    = 10 // the most recent attempts are shown, and those in status.attempts
+	maxAttemptRows = 16 // the failed pod is always shown
 	maxTableRows   = 200
 )
 
@@ -50,7 +50,9 @@ type jobView struct {
 	logURL   LogURL
 	// Spec is the TrainJob as YAML and Rendered is the resulting JobSet spec. If the JobSet cannot be rendered,
 	// RenderError explains why.
-	Spec, Rendered, RenderError string
+	Spec        string
+	Rendered    string
+	RenderError string
 }
 
 type attemptView struct {
@@ -67,7 +69,7 @@ type timelineRowView struct {
 
 // TimelineRow returns the template data for one row of the timeline.
 func (v *jobView) TimelineRow(row inspect.Row) timelineRowView {
-	return timelineRowView{row, v.Timeline, v.Axis}
+	return timelineRowView{Row: row, Timeline: v.Timeline, Axis: v.Axis}
 }
 
 // Width returns the width of a span as a percentage of the timeline. Short spans are widened so that they remain visible.
@@ -150,7 +152,8 @@ func (s *Server) latestJSON(w http.ResponseWriter, r *http.Request, user *auth.U
 }
 
 func newJobView(record *history.Record, now time.Time) (*jobView, error) {
-	o, until := record.Objects(now), record.EndTime(now)
+	o := record.Objects(now)
+	until := record.EndTime(now)
 	v := &jobView{
 		Record:   record,
 		Status:   inspect.NewStatus(o, until),
@@ -159,8 +162,18 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 		Pods:     inspect.AllPods(o),
 		GPUHours: inspect.GPUHours(o, until),
 	}
-	v.Axis, v.Charts = timeAxis(v.Timeline, 6), buildCharts(record.ProgressHistory, v.Timeline)
-	for _, attempt := range lastN(v.Timeline.Attempts, maxAttempts) {
+
+	v.Axis = timeAxis(v.Timeline, 6)
+	v.Charts = buildCharts(record.ProgressHistory, v.Timeline)
+	for position, attempt := range v.Timeline.Attempts {
+		isRecent := position >= len(v.Timeline.Attempts)-maxAttempts
+		isRecorded := slices.ContainsFunc(v.Status.Attempts, func(r trainer.AttemptRecord) bool {
+			return r.Attempt == attempt.Number
+		})
+		if !isRecent && !isRecorded {
+			continue
+		}
+
 		v.Cause = cmp.Or(attempt.Failure, v.Cause)
 		all := attempt.Rows
 		attempt.Rows = nil
@@ -169,8 +182,9 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 				attempt.Rows = append(attempt.Rows, row)
 			}
 		}
-		v.Attempts = append(v.Attempts, attemptView{attempt, len(all) - len(attempt.Rows)})
+		v.Attempts = append(v.Attempts, attemptView{Attempt: attempt, MoreRows: len(all) - len(attempt.Rows)})
 	}
+
 	priority := func(p inspect.Pod) int {
 		if v.Cause != nil && v.Cause.Pod == p.Name {
 			return -2
@@ -182,14 +196,18 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 	})
 	v.MorePods = max(len(v.Pods)-maxTableRows, 0)
 	v.Pods = v.Pods[:len(v.Pods)-v.MorePods]
-	v.Status.Events, v.Timeline.Entries = lastN(v.Status.Events, maxTableRows), lastN(v.Timeline.Entries, maxTableRows)
+	v.Status.Events = lastN(v.Status.Events, maxTableRows)
+	v.Timeline.Entries = lastN(v.Timeline.Entries, maxTableRows)
+
 	var err error
 	if v.Spec, err = specYAML(record); err != nil {
 		return nil, err
 	}
+
 	if v.Rendered, err = renderJobSet(record); err != nil {
 		v.RenderError = err.Error()
 	}
+
 	return v, nil
 }
 
@@ -215,14 +233,17 @@ func renderJobSet(record *history.Record) (string, error) {
 	if !trainjob.IsBuiltInRuntimeKind(trainjob.RuntimeKind(record.Job)) {
 		return "", errors.New("the TrainJob uses an external runtime")
 	}
+
 	runtime, err := runtimesnapshot.Decode(&corev1.ConfigMap{Data: map[string]string{runtimesnapshot.DataKey: record.Snapshot}})
 	if err != nil {
 		return "", err
 	}
+
 	objects, err := render.Render(record.Job, render.FromSnapshot(runtime))
 	if err != nil {
 		return "", err
 	}
+
 	text, err := yaml.Marshal(objects.JobSet.Spec)
 	return string(text), err
 }

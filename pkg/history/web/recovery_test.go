@@ -33,7 +33,7 @@ func TestStalledJobPage(t *testing.T) {
 			}
 			page := newTestServer(t, change).get(t, "/jobs/llama-uid", http.StatusOK)
 			for _, want := range append(times,
-				"900 seconds", "NoProgress since", "Training is stalled", "Last failure: pod 3", "in &lt;module&gt;\nKeyError: HF_TOKEN=(masked)",
+				"900 seconds", "NoProgress since", "Training is stalled", "Last failure: KeyError: HF_TOKEN=(masked) (pod 3)", "in &lt;module&gt;\nKeyError: HF_TOKEN=(masked)",
 			) {
 				if !strings.Contains(page, want) {
 					t.Errorf("the page does not contain %q", want)
@@ -56,7 +56,7 @@ func TestRestartedJobPage(t *testing.T) {
 		},
 		"failed in the last attempt": {
 			state: trainer.TrainJobFailed, reason: trainer.ReasonBackoffLimitExceeded, restarts: 1,
-			want: "<h2>Failed: pod 3", absent: "The next attempt",
+			want: "<h2>Error (pod 3)", absent: "The next attempt",
 		},
 		"the deadline was exceeded after a restart": {
 			state: trainer.TrainJobFailed, reason: trainer.ReasonDeadlineExceeded, restarts: 2,

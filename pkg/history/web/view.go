@@ -41,12 +41,13 @@ var templateFuncs = template.FuncMap{
 		}
 		return "Not deleted"
 	},
-	"timestamp":   formatTimestamp,
-	"duration":    inspect.FormatDuration,
-	"seconds":     formatSeconds,
-	"jobURL":      func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
-	"failureLine": trainjob.FailureLine,
-	"wordBreaks":  insertWordBreaks,
+	"timestamp":       formatTimestamp,
+	"duration":        inspect.FormatDuration,
+	"seconds":         formatSeconds,
+	"jobURL":          func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
+	"describeFailure": trainjob.DescribeFailure,
+	"failureDetails":  inspect.FailureDetails,
+	"wordBreaks":      insertWordBreaks,
 }
 
 func formatSeconds(n int64) string { return inspect.FormatDuration(time.Duration(n) * time.Second) }

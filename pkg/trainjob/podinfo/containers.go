@@ -10,9 +10,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// mainContainer returns the name of the container that does the pod's work: the training container, the container that is
+// MainContainer returns the name of the container that does the pod's work: the training container, the container that is
 // named after an initializer's replicated job, or else the first container.
-func mainContainer(pod *corev1.Pod) string {
+func MainContainer(pod *corev1.Pod) string {
 	for _, name := range []string{trainer.ContainerNode, pod.Labels[jobset.ReplicatedJobNameKey]} {
 		if slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == name }) {
 			return name
@@ -28,7 +28,7 @@ func mainContainer(pod *corev1.Pod) string {
 
 // mainContainerExit returns the state of the main container if it has exited, or nil.
 func mainContainerExit(pod *corev1.Pod) *corev1.ContainerStateTerminated {
-	name := mainContainer(pod)
+	name := MainContainer(pod)
 	for _, s := range pod.Status.ContainerStatuses {
 		if s.Name == name {
 			return s.State.Terminated
@@ -108,7 +108,7 @@ func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 	}
 
 	if exit == nil {
-		return mainContainer(pod), mainContainerExit(pod)
+		return MainContainer(pod), mainContainerExit(pod)
 	}
 
 	return container, exit

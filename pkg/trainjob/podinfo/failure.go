@@ -321,6 +321,9 @@ func applyHookResult(failure *trainer.Failure, result *workerhook.Result) {
 		failure.Index = result.PodIndex
 		failure.Container = ""
 		failure.ExitCode = nil
+		if result.Since > 0 && result.Since < failure.Time.Unix() {
+			failure.StallStartTime = new(metav1.Unix(result.Since, 0))
+		}
 	case workerhook.KindException:
 	}
 }

@@ -21,6 +21,8 @@ type Input struct {
 	// JobSet is the JobSet that the TrainJob controls, or nil.
 	JobSet   *jobset.JobSet
 	Children podinfo.Children
+	// LogErrors holds the errors that were found in the logs of failed containers.
+	LogErrors []*podinfo.LogError
 	// ProgressServer is the zero value if missing progress reports must not be treated as a stall.
 	ProgressServer ProgressServerState
 	Now            time.Time

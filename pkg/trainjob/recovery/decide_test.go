@@ -47,7 +47,7 @@ func TestEnding(t *testing.T) {
 			now: 105, opts: with(pod("p1", exited(1, 100)), failedAt(101), func(w *world) { builders.MarkDeleted()(w.job) }), want: "None Error/Error p1",
 		},
 
-		"an unreachable node is reported": {now: 100, opts: with(pod("p1", unreachable)), want: "None", warning: `"node-p1") has stopped responding`},
+		"an unreachable node is reported": {now: 100, opts: with(pod("p1", unreachable)), want: "None", warning: `"node-p1" of pod "p1" has stopped responding`},
 		"a pod is not lost until 30 seconds after its grace period": {
 			now: 159, opts: with(pod("p1", unreachable, evicted(100)), jobFailing(101), removed("p0")), want: "None Disruption/NodeLost p1", requeue: 1,
 		},

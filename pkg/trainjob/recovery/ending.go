@@ -296,8 +296,8 @@ func (a *attempt) unreachableNode() *ending {
 			return &ending{
 				reason: trainer.ReasonNodeUnreachable,
 				pod:    pod.Name,
-				warning: fmt.Sprintf("the node of %s has stopped responding. Unless the node recovers, "+
-					"Kubernetes evicts the pod when its toleration expires.", describePod(pod)),
+				warning: fmt.Sprintf("node %q of pod %q has stopped responding. Unless the node recovers, "+
+					"Kubernetes evicts the pod when its toleration expires.", pod.Node, pod.Name),
 			}
 		}
 	}

@@ -26,7 +26,7 @@ const reportDelay = 25 * time.Second
 
 func timeAt(second int) metav1.Time { return metav1.NewTime(builders.Time(second)) }
 
-// world holds the API objects of a TrainJob. A pod named "p1", or "p1b" for its replacement, has rank 1.
+// world holds the API objects of a TrainJob. A pod named "p1", or "p1b" for its replacement, has index 1.
 type world struct {
 	job    *trainer.TrainJob
 	jobSet *jobset.JobSet

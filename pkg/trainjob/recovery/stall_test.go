@@ -79,7 +79,7 @@ func TestStall(t *testing.T) {
 		},
 		"pods not ready for the full deadline": {
 			now: 160, opts: with(pending, unready), stall: "PodsNotReady since 100", want: unreadyPod,
-			message: `Training is stalled because of rank 1 (pod "p1" on node "node-p1"): the pod is not ready`,
+			message: `Training is stalled because of pod "p1" on node "node-p1": the pod is not ready`,
 		},
 		"pods not ready during an outage":       {now: 185, opts: with(pending, unready, silent, outage), stall: "PodsNotReady since 100", want: unreadyPod},
 		"pods not ready after progress stopped": {now: 185, opts: with(silent, pendingSince(180), unready), stall: "PodsNotReady since 100", want: unreadyPod},
@@ -92,7 +92,7 @@ func TestStall(t *testing.T) {
 		"a stall is reported without a deadline": {now: 9999, opts: with(pending, unready, noDeadline), stall: "PodsNotReady since 100"},
 		"an unreachable node is a disruption": {
 			now: 160, opts: with(pending, pod("p0", notReady), pod("p1", unreachable)), stall: "PodsNotReady since 100", want: "Restart Disruption/NodeLost p1",
-			message: `Training is stalled because of rank 1 (pod "p1" on node "node-p1"): the node stopped responding`,
+			message: `Training is stalled because of pod "p1" on node "node-p1": the node stopped responding`,
 		},
 		"a recent crash explains the stall": {
 			now: 160, opts: with(pending, pod("p0", exited(1, 98))), stall: "PodsNotReady since 100", want: "Restart Error/Error p0 counted",

@@ -139,15 +139,18 @@ func TestJobPage(t *testing.T) {
 	baseURL, _ := startServer(t)
 	ctx := newTab(t)
 	runActions(t, ctx, chromedp.Navigate(baseURL+pages["job"]))
-	expectTexts(t, ctx, "#outcome h2", "Failed: rank 2 exited with code 1")
-	expectTexts(t, ctx, "#outcome dl div:nth-child(-n+4)", "CategoryError", "ReasonError", "Rank2", "Nodeh100-pool-07")
+	const cause = exception + " (rank 19, node h100-pool-07)"
+	expectTexts(t, ctx, "#outcome h2", cause)
+	expectTexts(t, ctx, "#outcome dl div:nth-child(-n+5)", "CategoryError", "ReasonError", "Pod index2", "Rank19", "Nodeh100-pool-07")
 	expectTexts(t, ctx, "#outcome pre", strings.Join(strings.Fields(traceback), " "))
 	expectTexts(t, ctx, "#timeline h3, [id^=failure-] summary",
-		"Attempt 1", "Failed: rank 1 exited with code 137 (OOMKilled)", "Attempt 2", "Failed: rank 2 exited with code 1")
+		"Attempt 1", "OOMKilled: the container's memory limit is 640Gi (pod 1, node h100-pool-06)",
+		"Attempt 2", "Hang at data.py:23 in load_batch (rank 24, node h100-pool-08)",
+		"Attempt 3", cause)
 	expectTexts(t, ctx, ".overall rect",
-		"Scheduling for 14m", "Starting for 3m", "Running for 42m", "Restarting for 2m",
-		"Scheduling for 1m", "Starting for 3m", "Running for 35m", "Suspended for 25m",
-		"Scheduling for 4m", "Starting for 3m", "Running for 30m", "Stalled for 14m", "Running for 22m")
+		"Scheduling for 14m", "Starting for 3m", "Running for 42m", "Restarting for 6m", "Running for 35m", "Suspended for 25m",
+		"Scheduling for 4m", "Starting for 3m", "Running for 30m", "Stalled for 14m", "Restarting for 6m", "Running for 22m")
+	expectTexts(t, ctx, `dt[title^="Time spent"] + dd`, "49m", "2h 23m", "26m") // Queue time, run time and time lost.
 
 	runActions(t, ctx, chromedp.Navigate(baseURL+pages["unscheduled"]))
 	expectTexts(t, ctx, "#outcome h2, dt[title] + dd, .overall rect", "Failed: DeadlineExceeded", "30m", "0s", "Scheduling for 30m")

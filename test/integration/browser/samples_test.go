@@ -20,12 +20,15 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-const traceback = `[rank2]: Traceback (most recent call last):
-[rank2]:   File "/workspace/train.py", line 212, in <module>
-[rank2]:     trainer.train(resume_from_checkpoint=checkpoint)
-[rank2]:   File "/opt/conda/lib/python3.12/site-packages/transformers/trainer.py", line 2548, in _inner_training_loop
-[rank2]:     tr_loss_step = self.training_step(model, inputs, num_items_in_batch)
-[rank2]: torch.OutOfMemoryError: CUDA out of memory. Tried to allocate 2.25 GiB. GPU 3 has a total capacity of 79.11 GiB.`
+const (
+	exception = "KeyError: 'label' at data.py:21 in load_batch"
+	traceback = `Traceback (most recent call last):
+  File "/workspace/train.py", line 212, in <module>
+    inputs, labels = load_batch(shard)
+  File "/workspace/data.py", line 21, in load_batch
+    return rows["text"], rows["label"]
+KeyError: 'label'`
+)
 
 // now is the current time of the server's fake clock.
 var now = builders.Epoch.Add(9 * time.Hour)
@@ -40,20 +43,22 @@ func newSampleChanges(t *testing.T) []history.Change {
 	first.delete(history.DeletionReasonTTLExpired)
 
 	failed := newSample(t, "llm", "llama-tune-2", 5*time.Hour, 4, "--learning-rate=2e-5", "--batch-size=16")
-	failed.Job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(1))}
+	failed.Job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(2))}
 	failed.start(14 * time.Minute)
 	failed.train(42*time.Minute, 24)
-	failed.fail(1, "OOMKilled", 137, "The container exceeded its memory limit of 640Gi")
+	failed.fail(1, "OOMKilled", 137, "the container's memory limit is 640Gi")
 	failed.restart()
 	failed.train(35*time.Minute, 44)
 	failed.suspend(25 * time.Minute)
 	failed.start(4 * time.Minute)
 	failed.train(30*time.Minute, 61)
-	failed.stall(14 * time.Minute)
-	failed.setState(trainer.TrainJobRunning, trainer.ReasonPodsReady, "All training pods are ready")
+	failed.hang(3, 14*time.Minute, "Hang at data.py:23 in load_batch")
+	failed.restart()
 	failed.train(22*time.Minute, 73)
-	failed.fail(2, "Error", 1, traceback)
-	failed.setState(trainer.TrainJobFailed, trainer.FailureError, "Rank 2 failed, and no retries are left")
+	failed.fail(2, "Error", 1, exception+"\n"+traceback)
+	failed.Job.Status.LastFailure.Rank = new(int32(19))
+	failed.setState(trainer.TrainJobFailed, trainer.FailureError,
+		trainjob.FailureMessage(failed.Job.Status.LastFailure, "The TrainJob has exceeded its backoffLimit of 2"))
 
 	unscheduled := newSample(t, "vision", "stable-diffusion-xl-dreambooth-full-resolution", 4*time.Hour, 16)
 	unscheduled.createPods()
@@ -140,7 +145,7 @@ func (s *sample) addEvent(eventType, reason, kind, name, message string) {
 	})
 }
 
-// pods returns the most recently created pods, ordered by rank.
+// pods returns the most recently created pods, ordered by index.
 func (s *sample) pods() []corev1.Pod {
 	return s.Pods[max(len(s.Pods)-int(*s.Job.Status.Resources.NumNodes), 0):]
 }
@@ -148,12 +153,12 @@ func (s *sample) pods() []corev1.Pod {
 func (s *sample) createPods() {
 	const unschedulable = "0/24 nodes are available: 24 Insufficient nvidia.com/gpu."
 	s.setState(trainer.TrainJobPending, corev1.PodReasonUnschedulable, "The scheduler reports: "+unschedulable)
-	for rank := range int(*s.Job.Status.Resources.NumNodes) {
+	for index := range int(*s.Job.Status.Resources.NumNodes) {
 		s.Pods = append(s.Pods, corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodPending}, ObjectMeta: metav1.ObjectMeta{
-			Name: fmt.Sprintf("%s-node-0-%d-%05x", s.Job.Name, rank, (len(s.Pods)+7)*48271%(1<<20)), CreationTimestamp: s.now,
+			Name: fmt.Sprintf("%s-node-0-%d-%05x", s.Job.Name, index, (len(s.Pods)+7)*48271%(1<<20)), CreationTimestamp: s.now,
 			Labels: map[string]string{
 				jobset.ReplicatedJobNameKey:          "node",
-				batchv1.JobCompletionIndexAnnotation: strconv.Itoa(rank),
+				batchv1.JobCompletionIndexAnnotation: strconv.Itoa(index),
 				trainer.LabelAttempt:                 fmt.Sprint(s.Job.Status.Restarts + 1),
 			},
 		}})
@@ -165,9 +170,9 @@ func (s *sample) createPods() {
 func (s *sample) start(queued time.Duration) {
 	s.createPods()
 	s.wait(queued)
-	for rank := range s.pods() {
-		pod, started := &s.pods()[rank], metav1.NewTime(s.now.Add(3*time.Minute-time.Duration(rank)*15*time.Second))
-		pod.Spec.NodeName = fmt.Sprintf("h100-pool-%02d", rank+5)
+	for index := range s.pods() {
+		pod, started := &s.pods()[index], metav1.NewTime(s.now.Add(3*time.Minute-time.Duration(index)*15*time.Second))
+		pod.Spec.NodeName = fmt.Sprintf("h100-pool-%02d", index+5)
 		pod.Status = corev1.PodStatus{
 			Phase:      corev1.PodRunning,
 			Conditions: []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: s.now}},
@@ -201,8 +206,8 @@ func (s *sample) train(d time.Duration, percentage float64) {
 
 // exit terminates all pods with the same status.
 func (s *sample) exit(phase corev1.PodPhase, reason string, code int32) {
-	for rank := range s.pods() {
-		pod := &s.pods()[rank]
+	for index := range s.pods() {
+		pod := &s.pods()[index]
 		state := &pod.Status.ContainerStatuses[0].State
 		pod.Status.Phase, pod.DeletionTimestamp = phase, new(s.now)
 		*state = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
@@ -216,21 +221,37 @@ func (s *sample) complete() {
 	s.setState(trainer.TrainJobComplete, "AllJobsCompleted", "jobset completed successfully")
 }
 
-func (s *sample) fail(rank int32, reason string, code int32, message string) {
+func (s *sample) fail(index int32, reason string, code int32, message string) {
 	s.exit(corev1.PodFailed, "Error", 143)
-	pod := &s.pods()[rank]
+	pod := &s.pods()[index]
 	terminated := pod.Status.ContainerStatuses[0].State.Terminated
 	terminated.Reason, terminated.ExitCode = reason, code
 	attempt := s.Job.Status.Restarts + 1
 	s.Job.Status.Recovery = &trainer.RecoveryStatus{CountedFailures: attempt}
 	s.Job.Status.LastFailure = &trainer.Failure{
-		Category: trainer.CategoryError, Reason: reason, Message: message, ReplicatedJob: "node", Index: &rank, Pod: pod.Name, Node: pod.Spec.NodeName,
+		Category: trainer.CategoryError, Reason: reason, Message: message, ReplicatedJob: "node", Index: &index, Pod: pod.Name, Node: pod.Spec.NodeName,
 		Container: "node", ExitCode: &code, Attempt: attempt, Time: s.now,
 	}
 	s.Logs = append(s.Logs, history.Log{
 		Pod: pod.Name, Container: "node", Attempt: attempt, Text: "step 1840 loss 0.913\nstep 1850 loss 0.907\n" + message,
 	})
 	s.addEvent(corev1.EventTypeWarning, "BackoffLimitExceeded", "Job", s.Job.Name+"-node-0", "Job has reached the specified backoff limit")
+}
+
+// hang simulates a hang in the first process of a pod, which the worker hook ends after the given time.
+func (s *sample) hang(index int32, d time.Duration, message string) {
+	status := &s.Job.Status
+	status.Training = &trainer.TrainingStatus{Attempt: status.Restarts + 1}
+	before := s.Job.DeepCopy()
+	start := s.now
+
+	s.wait(d)
+	s.fail(index, trainer.FailureError, 1, message)
+	status.LastFailure.Reason = string(trainer.StallNoProgress)
+	status.LastFailure.Category = trainer.CategoryStall
+	status.LastFailure.Rank = new(index * status.Resources.GPUsPerNode)
+	status.LastFailure.StallStartTime = &start
+	status.TimeSpent = trainjob.NextTimeSpent(before, status, s.now.Time)
 }
 
 func (s *sample) restart() {
@@ -245,6 +266,7 @@ func (s *sample) suspend(d time.Duration) {
 	s.addEvent(corev1.EventTypeNormal, "Suspended", "TrainJob", s.Job.Name, "The TrainJob is suspended")
 	s.exit(corev1.PodFailed, "Error", 143)
 	s.wait(d)
+	s.Job.Status.ResumeTime = new(s.now)
 }
 
 func (s *sample) stall(d time.Duration) {

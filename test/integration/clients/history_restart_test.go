@@ -115,7 +115,7 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 	})
 	waitForAttempt(3)
 	status := startPlugin(namespace, "status", "a").wait(t)
-	expectContains(t, status, "Running (PodsReady)", "Restarts:  2 (2 counted failures, backoff limit 2)\n", "Failure:   Attempt 2 (Error): rank ")
+	expectContains(t, status, "Running (PodsReady)", "Restarts:  2 (2 counted failures, backoff limit 2)\n", ") in attempt 2, ")
 	if strings.Contains(status, "Waiting:") {
 		t.Errorf("the status shows a healthy TrainJob as waiting:\n%s", status)
 	}
@@ -154,5 +154,5 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 	printed := startPlugin(namespace, "history", "a", "--token", user,
 		"--history-url", "https://"+server.address, "--history-ca-file", filepath.Join(server.dir, "tls.crt")).wait(t)
 	expectContains(t, printed, allPods...)
-	expectContains(t, printed, "attempt 1: rank ", "attempt 2: rank ", "created for attempt 3", "in attempt 2:\noutput of a-node-0-")
+	expectContains(t, printed, "attempt 1: Exit code ", "attempt 2: Exit code ", "created for attempt 3", "in attempt 2:\noutput of a-node-0-")
 }

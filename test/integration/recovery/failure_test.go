@@ -49,13 +49,13 @@ func TestLastFailure(t *testing.T) {
 	if diff := cmp.Diff(want, status.LastFailure, cmpopts.IgnoreFields(trainer.Failure{}, "Time")); diff != "" {
 		t.Errorf("unexpected lastFailure (-want +got):\n%s", diff)
 	}
-	f.waitForWarning(controller.EventRestarted, describePod(pods[1]), "exit code 1", exception)
+	f.waitForWarning(controller.EventRestarted, exception+" "+describePod(pods[1]))
 
 	t.Log("Rank 0 runs out of memory in the last attempt")
 	kubelet.exitContainer(restarted[0], mainContainer, outOfMemory)
 	status = f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, "OOMKilled", "memory limit is 2Gi")
 	expectFailure(t, status, trainer.CategoryError, trainer.FailureOOMKilled, restarted[0])
-	if cause := "Rank 0 " + describePod(restarted[0]); !strings.HasPrefix(status.Message, cause) {
+	if cause := "OOMKilled: the container's memory limit is 2Gi " + describePod(restarted[0]); !strings.HasPrefix(status.Message, cause) {
 		t.Errorf("got message %q, want prefix %q", status.Message, cause)
 	}
 	if status.LastFailure.Attempt != 2 {

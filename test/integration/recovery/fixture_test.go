@@ -222,8 +222,8 @@ func (f fixture) waitForFinished(state trainer.TrainJobState, reason string, mes
 		f.t.Errorf("got reason %s, want %s and a message containing %q", status.Reason, reason, messageParts)
 	}
 	spent, created := status.TimeSpent, env.TrainJob(f.t, f.namespace, jobName).CreationTimestamp
-	expectSeconds(f.t, "the sum of timeSpent", spent.PendingSeconds+spent.SuspendedSeconds+spent.RunningSeconds+spent.StalledSeconds,
-		status.CompletionTime.Sub(created.Time))
+	sum := spent.PendingSeconds + spent.SuspendedSeconds + spent.RunningSeconds + spent.StalledSeconds + spent.RestartingSeconds
+	expectSeconds(f.t, "the sum of timeSpent", sum, status.CompletionTime.Sub(created.Time))
 	return status
 }
 
@@ -278,9 +278,9 @@ func containsAll(text string, parts []string) bool {
 	return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
 }
 
-// describePod formats a training pod as it appears after its rank in status and event messages.
+// describePod formats a training pod as it appears after the error in status and event messages.
 func describePod(pod *corev1.Pod) string {
-	return fmt.Sprintf("(pod %q on node %q)", pod.Name, pod.Spec.NodeName)
+	return fmt.Sprintf("(pod %s, node %s)", pod.Annotations[batchv1.JobCompletionIndexAnnotation], pod.Spec.NodeName)
 }
 
 // expectFailure checks the category and reason of status.lastFailure, and the pod that it identifies. A nil pod means

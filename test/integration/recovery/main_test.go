@@ -55,6 +55,9 @@ func setUp(ctx context.Context) error {
 	if err := startKubelet(ctx); err != nil {
 		return fmt.Errorf("failed to start the simulated kubelet: %w", err)
 	}
+	if err := env.ServeLogs(ctx, getPodLog); err != nil {
+		return err
+	}
 	webhook, err := harness.FreeAddress()
 	if err != nil {
 		return err

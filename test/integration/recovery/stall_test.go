@@ -41,7 +41,7 @@ var stallCases = []stallCase{
 		reason: trainer.StallPodsNotReady,
 		start: func(_ fixture, pods []*corev1.Pod) (*corev1.Pod, string) {
 			setNotReady(pods[1])
-			return pods[1], describePod(pods[1])
+			return pods[1], pods[1].Spec.NodeName
 		},
 	},
 	{
@@ -57,7 +57,7 @@ var stallCases = []stallCase{
 		reason: trainer.StallPodsNotReady,
 		start: func(_ fixture, pods []*corev1.Pod) (*corev1.Pod, string) {
 			kubelet.disconnect(pods[1].Spec.NodeName)
-			return pods[1], describePod(pods[1])
+			return pods[1], pods[1].Spec.NodeName
 		},
 		losesNode: true,
 	},

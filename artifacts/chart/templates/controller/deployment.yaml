@@ -58,6 +58,9 @@ spec:
         {{- if .Values.progress.enabled }}
         - --progress-server
         {{- end }}
+        {{- if not .Values.savedLogs.enabled }}
+        - --save-logs=false
+        {{- end }}
         {{- range $name, $default := dict "health" 8080 "metrics" 8443 "webhook" 9443 "progress" 9444 }}
         {{- $port := get $.Values.ports $name | int }}
         {{- if ne $port $default }}

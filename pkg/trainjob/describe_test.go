@@ -3,6 +3,8 @@ package trainjob
 import (
 	"strings"
 	"testing"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func TestLastError(t *testing.T) {
@@ -66,14 +68,40 @@ Root Cause (first observed failure):
 ============================================================`
 	for message, want := range map[string]string{
 		"/usr/local/bin/python: " + missing + "\n" + report: missing,
-		report: "a worker process exited with code 2; see the pod's log for the error",
+		report: "A worker process exited with code 2; see the pod's log for the error",
 		// torchrun compares whole seconds, so it can choose a worker that it has stopped itself.
-		strings.NewReplacer("Failures:", rootCause, rootCause, "Failures:").Replace(report): "a worker process exited with code 2; " +
+		strings.NewReplacer("Failures:", rootCause, rootCause, "Failures:").Replace(report): "A worker process exited with code 2; " +
 			"see the pod's log for the error",
 		`trainjob-hook/v1 {"kind": "Exception"}` + "\nAssertionError\nKeyError: handled": "AssertionError",
 	} {
 		if got := ErrorLine(message); got != want {
 			t.Errorf("ErrorLine() = %q, want %q", got, want)
 		}
+	}
+}
+
+func TestDescribeFailure(t *testing.T) {
+	exit := func(category trainer.FailureCategory, reason, message string) trainer.Failure {
+		return trainer.Failure{Category: category, Reason: reason, Message: message, Pod: "p", Index: new(int32(1)), Node: "n", ExitCode: new(int32(3))}
+	}
+	const failed, disrupted = trainer.CategoryError, trainer.CategoryDisruption
+	exception := exit(failed, "Error", "torch.Error: bad at a.py:2 in f\nTraceback")
+	exception.Rank = new(int32(11))
+
+	for want, f := range map[string]trainer.Failure{
+		"torch.Error: bad at a.py:2 in f (rank 11, node n)":           exception,
+		"ValueError: bad shape (pod 1, node n)":                       exit(failed, "Error", "Traceback\nValueError: bad shape\n====="),
+		`Exit code 3 after "step 40" (pod 1, node n)`:                 exit(failed, "Error", "step 39\nstep 40"),
+		"Exit code 3 (pod 1, node n)":                                 exit(failed, "Error", ""),
+		"OOMKilled: the limit is 1Gi (pod 1, node n)":                 exit(failed, "OOMKilled", "OSError: handled\nthe limit is 1Gi"),
+		"Lost contact with another process: closed (pod 1, node n)":   exit(failed, "PeerFailed", "closed"),
+		"Pod 1 was evicted from node n: The node was low on memory":   exit(failed, "Evicted", "The node was low on memory. Threshold: 1."),
+		"Pod 1 was evicted from node n":                               exit(disrupted, "Evicted", "Eviction API: evicting"),
+		"Pod 1 was preempted on node n":                               exit(disrupted, "Preempted", "preempting"),
+		"The node stopped responding (pod 1, node n)":                 exit(disrupted, "NodeLost", "the node stopped responding"),
+		"Pod initializer was deleted":                                 {Category: disrupted, Reason: "Deleted", Pod: "initializer"},
+		"The training code has not reported progress for ten minutes": {Message: "the training code has not reported progress for ten minutes"},
+	} {
+		expectEqual(t, "description", want, DescribeFailure(&f))
 	}
 }

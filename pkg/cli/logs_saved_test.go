@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+	kubefake "k8s.io/client-go/kubernetes/fake"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainerfake "github.com/trainjob/controller/generated/clientset/versioned/fake"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+// jobWithAttempts returns a TrainJob that has failed in its third attempt.
+func jobWithAttempts() *trainer.TrainJob {
+	job := builders.TrainJob("a", builders.Condition(string(trainer.TrainJobFailed), trainer.ReasonBackoffLimitExceeded, builders.Epoch))
+	ended := metav1.NewTime(builders.Time(-30))
+	job.Status.Restarts = 2
+	job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(1))}
+	job.Status.LastFailure = &trainer.Failure{Attempt: 3, Reason: trainer.FailureError, Pod: "p", Container: "node", Index: new(int32(1))}
+	job.Status.Attempts = []trainer.AttemptRecord{
+		{Attempt: 1, ReadyTime: new(metav1.NewTime(builders.Time(-75))), EndTime: ended, Counted: true, Message: "KeyError: 1"},
+		{Attempt: 2, EndTime: ended, Category: trainer.CategoryDisruption, Message: "Pod 1 was evicted", ExcusedError: "KeyError: 2"},
+		{Attempt: 3, EndTime: ended, Counted: true, Message: "KeyError: 3"},
+	}
+
+	return job
+}
+
+func TestSavedLogs(t *testing.T) {
+	job := jobWithAttempts()
+	c := &cluster{
+		namespace: job.Namespace,
+		trainer:   trainerfake.NewSimpleClientset(job).TrainerV1alpha1(),
+		core:      kubefake.NewSimpleClientset(savedlogs.Encode(job, savedlogs.Logs{3: "step 1\n\x1b[2JKeyError: 3"})),
+	}
+
+	for name, tc := range map[string]struct {
+		attempt int32
+		index   int
+		want    string
+	}{
+		"a saved log":                  {attempt: 3, want: "step 1\nKeyError: 3\n"},
+		"a log that was not saved":     {attempt: 1, want: "only attempts [3] have one"},
+		"a disruption":                 {attempt: 2, want: "a disruption ended it. Pod 1 was evicted"},
+		"an attempt that did not run":  {attempt: 4, want: "invalid --attempt value 4: must be between 1 and 3"},
+		"the failed pod was deleted":   {index: -1, want: "saved log of attempt 3.\nstep 1\n"},
+		"the flags select another pod": {index: 0, want: "has no pod with index 0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var out strings.Builder
+			l := &logOptions{
+				options:    &options{IOStreams: genericiooptions.IOStreams{Out: &out, ErrOut: &out}},
+				index:      tc.index,
+				tail:       -1,
+				attempt:    tc.attempt,
+				hasAttempt: func() bool { return tc.attempt != 0 },
+			}
+			if err := l.run(t.Context(), c, job.Name); err != nil {
+				out.WriteString(err.Error())
+			}
+
+			if !strings.Contains(out.String(), tc.want) {
+				t.Errorf("got %q, want it to contain %q", &out, tc.want)
+			}
+		})
+	}
+}
+
+func TestAttemptsInStatus(t *testing.T) {
+	const table = `
+ATTEMPT  RAN  ENDED    CAUSE
+1        45s  30s ago  KeyError: 1
+2        -    30s ago  Pod 1 was evicted (not counted). Also: KeyError: 2
+3        -    30s ago  KeyError: 3
+
+To see the log of attempt 3, run:
+  `
+	pods := []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "p"}}}
+
+	for command, saved := range map[string][]int32{
+		"kubectl trainjob logs a -n default --attempt 3\n": {1, 3},
+		"kubectl logs p -n default -c node\n":              {1},
+	} {
+		var out strings.Builder
+		status := inspect.NewStatus(&inspect.Objects{Job: jobWithAttempts(), Pods: pods, SavedLogs: saved}, builders.Epoch)
+		if err := printStatus(&out, status, builders.Epoch); err != nil || !strings.Contains(out.String(), table+command) {
+			t.Errorf("got error %v and output:\n%s\nwant it to contain:%s", err, &out, table+command)
+		}
+	}
+}

@@ -1,0 +1,285 @@
+package logsaver
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/kubernetes/scheme"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/rest"
+	restfake "k8s.io/client-go/rest/fake"
+	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
+	"github.com/trainjob/controller/test/util/builders"
+	ct "github.com/trainjob/controller/test/util/controllertest"
+)
+
+// deadNamespace is the namespace whose kubelets never respond.
+const deadNamespace = "dead"
+
+// logClient adds logs to a fake clientset, whose own cannot block or differ between pods.
+type (
+	logClient struct {
+		kubernetes.Interface
+		f *fixture
+	}
+	logCoreClient struct {
+		corev1client.CoreV1Interface
+		f *fixture
+	}
+	logPodClient struct {
+		corev1client.PodInterface
+		f         *fixture
+		namespace string
+	}
+)
+
+func (c logClient) CoreV1() corev1client.CoreV1Interface {
+	return logCoreClient{CoreV1Interface: c.Interface.CoreV1(), f: c.f}
+}
+
+func (c logCoreClient) Pods(namespace string) corev1client.PodInterface {
+	return logPodClient{PodInterface: c.CoreV1Interface.Pods(namespace), f: c.f, namespace: namespace}
+}
+
+func (c logPodClient) GetLogs(pod string, options *corev1.PodLogOptions) *rest.Request {
+	serve := func(r *http.Request) (*http.Response, error) {
+		c.f.reads.Add(1)
+		if c.namespace == deadNamespace {
+			<-r.Context().Done()
+			return nil, r.Context().Err()
+		}
+
+		log := fmt.Sprintf("%soutput of %s, previous=%t\n", c.f.earlierOutput, pod, options.Previous)
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(log))}, nil
+	}
+
+	return (&restfake.RESTClient{Client: restfake.CreateHTTPClient(serve), NegotiatedSerializer: scheme.Codecs.WithoutConversion()}).Get()
+}
+
+type fixture struct {
+	*ct.Fixture
+	saver         *Saver
+	job           *trainer.TrainJob
+	attempt       int32
+	earlierOutput string
+	reads         atomic.Int32
+}
+
+func run(t *testing.T, name string, test func(*testing.T, *fixture)) {
+	ct.Run(t, name, func(t *testing.T, base *ct.Fixture) {
+		f := &fixture{Fixture: base, job: builders.TrainJob("a"), attempt: 1}
+		f.Config.SaveLogs = true
+		f.Config.KubeClient = logClient{Interface: f.Kube, f: f}
+		f.saver = New(&f.Config, func(cache.ObjectName) {})
+		test(t, f)
+	})
+}
+
+// fail creates a pod, and returns a running attempt whose root cause is that pod.
+func (f *fixture) fail(index int, opts ...builders.PodOption) Attempt {
+	js := &jobset.JobSet{ObjectMeta: metav1.ObjectMeta{
+		Name:      f.job.Name,
+		Namespace: f.job.Namespace,
+		UID:       types.UID(fmt.Sprint(f.attempt)),
+		Labels:    map[string]string{trainer.LabelAttempt: fmt.Sprint(f.attempt)},
+	}}
+	js.Spec = builders.TorchSpec().Template.Spec
+	owner := builders.Job(js, "node")
+
+	pod := builders.Pod(js, fmt.Sprintf("%s-%d", owner.Name, index))
+	pod.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(owner, batchv1.SchemeGroupVersion.WithKind("Job"))}
+	pod.Spec.Containers = []corev1.Container{{Name: "node", TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError}}
+	for _, opt := range opts {
+		opt(pod)
+	}
+	f.SetLive(pod)
+
+	info := podinfo.FromPod(pod)
+	cause := trainer.Failure{Category: trainer.CategoryError, Reason: trainer.FailureError, Container: "node", ExitCode: new(int32(1))}
+
+	return Attempt{
+		Job:      f.job,
+		JobSet:   js,
+		Children: podinfo.Children{Jobs: []*podinfo.Job{podinfo.FromJob(owner)}, Pods: []*podinfo.Pod{info}},
+		Decision: trainjob.Decision{LastFailure: info.Identify(cause)},
+	}
+}
+
+// sync calls the Saver as the controller does, and returns the delay of the status write.
+func (f *fixture) sync(a Attempt) time.Duration {
+	defer synctest.Wait()
+	f.saver.Observe(f.T.Context(), a)
+
+	return f.saver.Save(f.T.Context(), a, time.Now())
+}
+
+// end ends the attempt, and returns the delay that remains when the background tasks have ended or are blocked.
+func (f *fixture) end(a Attempt) time.Duration {
+	a.Decision.Action = trainjob.ActionRestart
+	f.sync(a)
+
+	return f.sync(a)
+}
+
+func (f *fixture) logs() savedlogs.Logs {
+	cm := ct.Live(f.Fixture, savedlogs.Encode(f.job, nil))
+	if cm == nil {
+		return nil
+	}
+
+	logs, err := savedlogs.Decode(f.job, cm)
+	f.Must(err)
+
+	return logs
+}
+
+func TestSave(t *testing.T) {
+	run(t, "saves the log of a pod that is deleted before the attempt ends", func(t *testing.T, f *fixture) {
+		a := f.fail(1)
+		ct.Expect(t, "delay of a running attempt", 0, f.sync(a))
+		f.DeleteLive(builders.Pod(a.JobSet, "a-node-0-1"))
+
+		ct.Expect(t, "delay", 0, f.end(a))
+		f.ExpectRequests("get pods", "get configmaps", "create configmaps")
+		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-1, previous=false")
+	})
+
+	run(t, "reads the previous run of a restarted container", func(t *testing.T, f *fixture) {
+		f.end(f.fail(1, func(pod *corev1.Pod) {
+			pod.Status.ContainerStatuses = []corev1.ContainerStatus{{
+				Name:                 "node",
+				State:                corev1.ContainerState{Running: &corev1.ContainerStateRunning{}},
+				LastTerminationState: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1}},
+			}}
+		}))
+		ct.ExpectContains(t, f.logs()[1], "previous=true")
+	})
+
+	run(t, "saves the first pod's log after a stall", func(t *testing.T, f *fixture) {
+		a := f.fail(1)
+		a.Children.Pods = append(a.Children.Pods, f.fail(0).Children.Pods...)
+		a.Decision.LastFailure = &trainer.Failure{Category: trainer.CategoryStall, Attempt: 1}
+		f.end(a)
+		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-0")
+	})
+
+	run(t, "saves the termination message without permission to read the log", func(t *testing.T, f *fixture) {
+		a := f.fail(1)
+		a.Decision.LastFailure.Message = "KeyError: 1"
+		f.Fail("get pods", apierrors.NewForbidden(corev1.Resource("pods"), "a-node-0-1", errors.New("no role")))
+		ct.Expect(t, "delay", 0, f.end(a))
+		ct.ExpectContains(t, f.logs()[1], "cannot read the log", "\nKeyError: 1\n")
+	})
+
+	run(t, "does not overwrite a ConfigMap that was replaced after it was read", func(t *testing.T, f *fixture) {
+		f.end(f.fail(1))
+		foreign := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: f.job.Namespace, Name: savedlogs.Name("a")}}
+		f.Before("patch configmaps", func() error {
+			f.SetLive(foreign)
+			return nil
+		})
+
+		f.attempt++
+		f.end(f.fail(1))
+		ct.Expect(t, "data", nil, ct.Live(f.Fixture, foreign).Data)
+		f.ExpectEvents("Warning LogNotSaved")
+	})
+}
+
+func TestNoRequests(t *testing.T) {
+	for name, change := range map[string]func(*fixture, *Attempt){
+		"no failure":      func(_ *fixture, a *Attempt) { a.Decision.LastFailure = nil },
+		"earlier failure": func(_ *fixture, a *Attempt) { a.JobSet.Labels[trainer.LabelAttempt] = "2" },
+		"disruption":      func(_ *fixture, a *Attempt) { a.Decision.LastFailure.Category = trainer.CategoryDisruption },
+		"no backoffLimit": func(_ *fixture, a *Attempt) { a.JobSet.Labels = nil },
+		"turned off":      func(f *fixture, _ *Attempt) { f.Config.SaveLogs = false },
+	} {
+		run(t, name, func(t *testing.T, f *fixture) {
+			a := f.fail(1)
+			change(f, &a)
+			ct.Expect(t, "delay", 0, f.end(a))
+			f.ExpectRequests()
+		})
+	}
+}
+
+func TestPrivateLogsAreNotRead(t *testing.T) {
+	for name, change := range map[string]builders.PodOption{
+		"forged labels":           func(pod *corev1.Pod) { pod.OwnerReferences = nil },
+		"forged labels and owner": func(pod *corev1.Pod) { pod.Name = "database-0" },
+		"pod of another Job":      func(pod *corev1.Pod) { pod.OwnerReferences[0].UID = "other" },
+		"policy File": func(pod *corev1.Pod) {
+			pod.Spec.Containers[0].TerminationMessagePolicy = corev1.TerminationMessageReadFile
+		},
+	} {
+		run(t, name, func(t *testing.T, f *fixture) {
+			ct.Expect(t, "delay", 0, f.end(f.fail(1, change)))
+			ct.Expect(t, "reads", 0, f.reads.Load())
+			f.ExpectRequests("get pods")
+		})
+	}
+}
+
+func TestLimits(t *testing.T) {
+	run(t, "each of 2,000 pods becomes the root cause", func(t *testing.T, f *fixture) {
+		for index := range 2000 {
+			f.sync(f.fail(index))
+		}
+		f.end(f.fail(1999))
+
+		ct.Expect(t, "reads", maxEarlyReads+1, f.reads.Load())
+		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-1999")
+	})
+
+	run(t, "1,000 restarts", func(t *testing.T, f *fixture) {
+		for ; f.attempt < 1000; f.attempt++ {
+			f.end(f.fail(1))
+		}
+		f.earlierOutput = strings.Repeat("step\n", savedlogs.MaxBytes)
+		f.end(f.fail(1))
+
+		ct.Expect(t, "attempts", []int32{996, 997, 998, 999, 1000}, f.logs().Attempts())
+		if size := len(f.logs()[1000]); size > savedlogs.MaxBytes || size < savedlogs.MaxBytes-10 {
+			t.Errorf("got a log of %d bytes, want just under %d", size, savedlogs.MaxBytes)
+		}
+	})
+
+	run(t, "kubelets that never respond delay only their own namespace, by two seconds", func(t *testing.T, f *fixture) {
+		var stuck Attempt
+		for i := range maxTasks + 1 {
+			f.job = builders.TrainJob(fmt.Sprint("stuck-", i))
+			f.job.Namespace = deadNamespace
+			stuck = f.fail(1)
+			ct.Expect(t, "delay", 2*time.Second, f.end(stuck))
+		}
+
+		f.job = builders.TrainJob("a")
+		ct.Expect(t, "delay in another namespace", 0, f.end(f.fail(1)))
+		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-1")
+
+		time.Sleep(2 * time.Second)
+		ct.Expect(t, "remaining delay", 0, f.end(stuck))
+
+		time.Sleep(taskTimeout)
+		ct.Expect(t, "running tasks", 0, f.saver.slots.Len())
+	})
+}

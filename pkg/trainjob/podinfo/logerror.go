@@ -1,0 +1,151 @@
+package podinfo
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+var (
+	// nativeErrorRegexp matches what native code prints before the process aborts: NCCL's watchdog, an uncaught C++ exception,
+	// CUDA, and a failed check in XLA.
+	nativeErrorRegexp = regexp.MustCompile(`^.*(?:terminated with exception|what\(\)): +(\S.*)|` +
+		`((?:(?:CUDA|HIP|NCCL) error|Watchdog caught collective operation timeout|Check failed): .*)`)
+	// signalRegexp matches the rank and the signal of a killed worker in torchrun's error report.
+	signalRegexp = regexp.MustCompile(`(?m)^ +rank +: (\d+) .*\n.*\n.*\n +traceback : (Signal \d+ \(\w+\))`)
+	// rankPrefixRegexp matches the prefixes with which PyTorch and mpirun --tag-output identify a process.
+	rankPrefixRegexp = regexp.MustCompile(`\[rank(\d+)\]|Rank (\d+)\]|^\[\d+,(\d+)\]<std`)
+)
+
+// maxLinesAfterError is how many lines the other workers and the launcher are expected to print after a fatal error. The
+// program has probably handled an earlier error.
+const maxLinesAfterError = 400
+
+// LogError is an error that a container's log shows, but its termination message does not. The kubelet keeps only 2 KiB of
+// a log, which torchrun's report on several workers fills.
+type LogError struct {
+	failure *trainer.Failure
+	line    string
+	rank    *int32
+}
+
+// FindLogError returns the error in the end of the log of a failed container. It returns nil if there is none, or if the
+// failure already names its error.
+func FindLogError(f *trainer.Failure, log string) *LogError {
+	if !needsLog(f) {
+		return nil
+	}
+
+	// If a worker was killed, its siblings raise the exceptions.
+	killed := findKilledWorker(f, log)
+	if killed != nil && !strings.Contains(killed.line, "SIGABRT") {
+		return killed
+	}
+	const exitCodeSIGKILL = 137
+	if *f.ExitCode == exitCodeSIGKILL {
+		return nil
+	}
+
+	var found *LogError
+	lines := strings.Split(log, "\n")
+	for _, line := range slices.Backward(lines[max(len(lines)-maxLinesAfterError, 0):]) {
+		text := firstSubmatch(nativeErrorRegexp, line)
+		if exception := trainjob.LastException(line); exception != "" && killed == nil {
+			text = exception
+		}
+		if text == "" {
+			continue
+		}
+
+		found = &LogError{failure: f, line: textutil.FirstLine(text), rank: parseRank(firstSubmatch(rankPrefixRegexp, line))}
+		if !peerErrorRegexp.MatchString(text) {
+			break
+		}
+	}
+
+	if found == nil {
+		return killed
+	}
+	if found.rank == nil && killed != nil {
+		found.rank = killed.rank
+	}
+
+	return found
+}
+
+// needsLog reports whether a container has exited without naming an error of its own.
+func needsLog(f *trainer.Failure) bool {
+	if f.ExitCode == nil || f.Rank != nil || f.Container == trainer.ContainerPreflight {
+		return false
+	}
+
+	switch f.Reason {
+	case trainer.FailurePeerFailed:
+		return true // The peer can be in the same pod.
+	case trainer.FailureError, trainer.FailureGPUHardwareError, trainer.FailureDeviceUnhealthy:
+		exception := trainjob.LastException(f.Message)
+		return exception == "" || exception != trainjob.LastError(f.Message)
+	}
+
+	return false
+}
+
+// findKilledWorker returns the signal that killed one of torchrun's workers, or nil. torchrun lists the first failure last.
+func findKilledWorker(f *trainer.Failure, log string) *LogError {
+	for _, match := range slices.Backward(signalRegexp.FindAllStringSubmatch(log, -1)) {
+		// torchrun stops the other workers with SIGTERM, and kills them if they ignore it.
+		killedByTorchrun := strings.Contains(match[2], "SIGKILL") && strings.Contains(log, "forcefully exiting via")
+		if !killedByTorchrun && !strings.Contains(match[2], "SIGTERM") {
+			return &LogError{failure: f, line: textutil.FirstLine(match[2]), rank: parseRank(match[1])}
+		}
+	}
+
+	return nil
+}
+
+// Explain returns a copy of a failure that names the error. It returns nil if the log belongs to another failure.
+func (e *LogError) Explain(f *trainer.Failure) *trainer.Failure {
+	sameExit := f.Pod == e.failure.Pod && f.Container == e.failure.Container && f.Time.Equal(&e.failure.Time)
+	if !sameExit || !needsLog(f) {
+		return nil
+	}
+
+	explained := f.DeepCopy()
+	explained.Message = e.line
+	explained.Rank = e.rank
+
+	switch {
+	case f.Reason != trainer.FailureError && f.Reason != trainer.FailurePeerFailed: // It is already classified.
+	case peerErrorRegexp.MatchString(e.line):
+		explained.Reason = trainer.FailurePeerFailed
+	default:
+		explained.Reason = trainer.FailureError
+		ClassifyHardwareError(explained, e.line)
+	}
+
+	return explained
+}
+
+// firstSubmatch returns the text of the only group that matches, or "".
+func firstSubmatch(alternatives *regexp.Regexp, text string) string {
+	match := alternatives.FindStringSubmatch(text)
+	if match == nil {
+		return ""
+	}
+
+	return strings.Join(match[1:], "")
+}
+
+func parseRank(digits string) *int32 {
+	rank, err := strconv.ParseInt(digits, 10, 32)
+	if err != nil {
+		return nil
+	}
+
+	return new(int32(rank))
+}

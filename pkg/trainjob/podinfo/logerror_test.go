@@ -1,0 +1,76 @@
+package podinfo
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+func TestFindLogError(t *testing.T) {
+	entry := func(rank int, traceback string) string {
+		return fmt.Sprintf("  rank      : %d (local_rank: 1)\n  exitcode  : -1 (pid: 9)\n  error_file: <N/A>\n  traceback : %s\n", rank, traceback)
+	}
+	stopped := entry(4, "Signal 15 (SIGTERM) received by PID 9")
+	aborted := entry(5, "Signal 6 (SIGABRT) received by PID 9") + stopped
+	killed := entry(5, "Signal 9 (SIGKILL) received by PID 9")
+	const (
+		watchdog = "  what():  [PG ID 0 PG GUID 0(default_pg) Rank 7] Process group watchdog thread terminated with exception: "
+		sibling  = "[rank2]: RuntimeError: Connection closed by peer\n"
+	)
+
+	for name, tc := range map[string]struct {
+		// earlier is the part of the log that the termination message lacks.
+		earlier, message string
+		exitCode         int32
+		want             string
+	}{
+		"CUDA error": {
+			earlier: "\r 42%|CUDA error: misaligned address\n" + sibling, message: aborted,
+			want: "Error: CUDA error: misaligned address (rank 5)",
+		},
+		"hardware error": {
+			earlier: watchdog + "CUDA error: uncorrectable ECC error encountered\n", message: aborted,
+			want: "GPUHardwareError: CUDA error: uncorrectable ECC error encountered (rank 7)",
+		},
+		"collective timeout": {
+			earlier: watchdog + "Watchdog caught collective operation timeout: WorkNCCL\n", message: aborted,
+			want: "PeerFailed: Lost contact with another process: Watchdog caught collective operation timeout: WorkNCCL (rank 7)",
+		},
+		"exception without the hook": {earlier: "[rank3]: KeyError: 1\n" + sibling, message: stopped, want: "Error: KeyError: 1 (rank 3)"},
+		"sibling that ignores SIGTERM": {
+			earlier: "[rank3]: KeyError: 1\nUnable to shutdown process 9 via 15, forcefully exiting via 9\n", message: killed,
+			want: "Error: KeyError: 1 (rank 3)",
+		},
+		"XLA":                                {earlier: "F0101 a.cc:1] Check failed: ok\n", message: "@ 0x7f", want: "Error: Check failed: ok (pod p)"},
+		"abort after a handled exception":    {earlier: "OSError: retrying\n", message: aborted, want: "Error: Signal 6 (SIGABRT) (rank 5)"},
+		"killed worker":                      {earlier: "CUDA error: handled\n", message: killed, want: "Error: Signal 9 (SIGKILL) (rank 5)"},
+		"killed container":                   {earlier: "OSError: retrying\n", message: "step", exitCode: 137},
+		"exception long before the exit":     {earlier: "OSError: retrying\n" + strings.Repeat("step\n", maxLinesAfterError)},
+		"the message has the error":          {earlier: "CUDA error: handled\n", message: "KeyError: 1"},
+		"a rank that is too large is absent": {earlier: "[rank99999999999]: KeyError: 1\n", want: "Error: KeyError: 1 (pod p)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			failure := &trainer.Failure{
+				Category: trainer.CategoryError,
+				Reason:   trainer.FailureError,
+				Message:  tc.message,
+				Pod:      "p",
+				ExitCode: new(cmp.Or(tc.exitCode, 1)),
+			}
+
+			var got string
+			if found := FindLogError(failure.DeepCopy(), tc.earlier+tc.message); found != nil {
+				explained := found.Explain(failure)
+				got = explained.Reason + ": " + trainjob.DescribeFailure(explained)
+
+				failure.Pod = "other"
+				expectEqual(t, "explanation of another pod", nil, found.Explain(failure))
+			}
+			expectEqual(t, "cause", tc.want, got)
+		})
+	}
+}

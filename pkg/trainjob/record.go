@@ -1,0 +1,66 @@
+package trainjob
+
+import (
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+// maxRecordMessage is the API's limit for the messages in status.attempts.
+const maxRecordMessage = 1024
+
+// IsDisruption reports whether a category is a disruption, including a suspected one.
+func IsDisruption(category trainer.FailureCategory) bool {
+	return category == trainer.CategoryDisruption || category == trainer.CategorySuspectedDisruption
+}
+
+// EndsWithFailure reports whether the decision ends the attempt because of its LastFailure.
+func (d *Decision) EndsWithFailure() bool {
+	return d.Action == ActionRestart || d.Action == ActionFail
+}
+
+// recordAttempt adds the attempt to next.Attempts if the decision has ended it. Such a decision is applied only once,
+// because the same write increments status.restarts or finishes the TrainJob.
+func recordAttempt(current, next *trainer.TrainJobStatus, observed Observed, now metav1.Time) {
+	js := observed.JobSet
+	decision := observed.Decision
+	cause := decision.LastFailure
+	if !decision.EndsWithFailure() || !IsSingleAttempt(js) || AttemptEnded(current, js) || cause == nil {
+		return
+	}
+
+	applied := decision.Action == ActionFail || AttemptEnded(next, js) // A deadline cancels a restart.
+	record := trainer.AttemptRecord{
+		Attempt:   JobSetAttempt(js),
+		StartTime: js.CreationTimestamp,
+		EndTime:   now,
+		Counted:   decision.Counted && applied,
+		Category:  cause.Category,
+		Reason:    cause.Reason,
+		Message:   textutil.Truncate(DescribeFailure(cause), maxRecordMessage),
+		Rank:      cause.Rank,
+		Index:     cause.Index,
+		Node:      cause.Node,
+	}
+	if record.StartTime.Before(current.ResumeTime) {
+		record.StartTime = *current.ResumeTime
+	}
+	if training := current.Training; training != nil && training.Attempt == record.Attempt {
+		record.ReadyTime = new(training.ReadyTime)
+	}
+	if decision.ExcusedError != nil {
+		record.ExcusedError = textutil.Truncate(DescribeFailure(decision.ExcusedError), maxRecordMessage)
+	}
+
+	if len(next.Attempts) >= trainer.MaxAttemptRecords {
+		oldestDisruption := slices.IndexFunc(next.Attempts, func(r trainer.AttemptRecord) bool {
+			return IsDisruption(r.Category)
+		})
+		dropped := max(oldestDisruption, 0)
+		next.Attempts = slices.Delete(next.Attempts, dropped, dropped+1)
+	}
+	next.Attempts = append(next.Attempts, record)
+}

@@ -1,0 +1,77 @@
+package savedlogs
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+const (
+	// MaxLogs is the number of logs that are kept for a TrainJob.
+	MaxLogs = 5
+	// MaxBytes is the maximum size of one log.
+	MaxBytes = 32 << 10
+
+	keyFormat = "attempt-%d.log"
+)
+
+// Name returns the name of a TrainJob's ConfigMap.
+func Name(trainJob string) string { return trainJob + "-attempt-logs" }
+
+// Logs holds the saved logs by the number of their attempt.
+type Logs map[int32]string
+
+// Attempts returns the attempts that have a log, in ascending order.
+func (l Logs) Attempts() []int32 { return slices.Sorted(maps.Keys(l)) }
+
+// Add sets the log of the latest attempt, and removes the oldest logs beyond MaxLogs.
+func (l Logs) Add(attempt int32, log string) {
+	// Only an edit by a user can add a later attempt, and it must not displace this one.
+	maps.DeleteFunc(l, func(other int32, _ string) bool { return other > attempt })
+	l[attempt] = log
+
+	attempts := l.Attempts()
+	for _, old := range attempts[:max(len(attempts)-MaxLogs, 0)] {
+		delete(l, old)
+	}
+}
+
+// Encode returns the ConfigMap for a TrainJob's logs. It lacks trainer.LabelTrainJobName, so that no informer caches it.
+func Encode(job *trainer.TrainJob, logs Logs) *corev1.ConfigMap {
+	data := map[string]string{}
+	for attempt, log := range logs {
+		data[fmt.Sprintf(keyFormat, attempt)] = log
+	}
+
+	return &corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{
+			Name:            Name(job.Name),
+			Namespace:       job.Namespace,
+			OwnerReferences: []metav1.OwnerReference{trainjob.OwnerReference(job)},
+		},
+		Data: data,
+	}
+}
+
+// Decode returns the logs in a ConfigMap, which are untrusted. It returns an error unless the TrainJob controls the ConfigMap.
+func Decode(job *trainer.TrainJob, cm *corev1.ConfigMap) (Logs, error) {
+	if trainjob.GetOwnership(job, cm) != trainjob.Owned {
+		return nil, fmt.Errorf("ConfigMap %q does not belong to this TrainJob: delete it, or use another TrainJob name", cm.Name)
+	}
+
+	logs := Logs{}
+	for key, log := range cm.Data {
+		var attempt int32
+		if _, err := fmt.Sscanf(key, keyFormat, &attempt); err == nil {
+			logs[attempt] = log
+		}
+	}
+
+	return logs, nil
+}
