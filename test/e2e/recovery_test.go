@@ -91,7 +91,7 @@ func testKilledRank(t *testing.T) {
 	r.start()
 	pod := r.signal(1, syscall.SIGKILL)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectRecovery("rank 1", "Signal 9 (SIGKILL)")
+	r.expectRecovery(" 1, node ", "Signal 9 (SIGKILL)")
 	r.checkLastFailure(pod, "Signal 9 (SIGKILL)")
 }
 
@@ -182,7 +182,7 @@ func testPodWithFinalizer(t *testing.T) {
 	})
 	r.signal(1, syscall.SIGKILL)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectRecovery("rank 1", "Signal 9 (SIGKILL)")
+	r.expectRecovery(" 1, node ", "Signal 9 (SIGKILL)")
 }
 
 // newEvictionScenario returns a scenario whose main process exits with code 0 on SIGTERM. If training fails, the process

@@ -98,11 +98,11 @@ func TestCrashLoop(t *testing.T) {
 		runtime.Spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 2}
 		f := newEmptyFixture(t, behavior{failsAtStart: &exit{code: 7}})
 		f.createTrainJob(runtime)
-		status := f.waitForFinished(trainer.TrainJobFailed, "ReachedMaxRestarts", "exit code 7")
+		status := f.waitForFinished(trainer.TrainJobFailed, "ReachedMaxRestarts", "Exit code 7")
 		if status.LastFailure.Attempt != 3 || status.Restarts != 2 {
 			t.Errorf("got %d restarts and lastFailure %+v, want 2 restarts and attempt 3", status.Restarts, status.LastFailure)
 		}
-		f.waitForWarning(controller.EventRestarted, "attempt 3", "exit code 7")
+		f.waitForWarning(controller.EventRestarted, "attempt 3", "Exit code 7")
 	})
 	t.Run("the kubelet restarts a container", func(t *testing.T) {
 		t.Parallel()

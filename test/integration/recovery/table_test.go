@@ -166,8 +166,11 @@ func (c *cell) testWithLimit() {
 	} else {
 		expectAvoidedNodes(t, status)
 	}
+	if len(status.Attempts) != 1 || status.Attempts[0].Reason != c.event.reason {
+		t.Errorf("got attempts %+v, want one with reason %s", status.Attempts, c.event.reason)
+	}
 	if !t.Failed() {
-		c.waitForWarning(controller.EventRestarted, "attempt 2", victim.Name, c.event.reason)
+		c.waitForWarning(controller.EventRestarted, status.Attempts[0].Message, victim.Spec.NodeName, "attempt 2")
 	}
 	c.result = fmt.Sprintf("restart: %s", c.event.category)
 }
