@@ -31,11 +31,13 @@ var files = sync.OnceValue(func() map[string]string {
 		path.Base(Executable):             "#!/bin/sh " + MountPath + "/launch.py\n",
 		path.Base(ExecutableWithoutShell): "#!/proc/self/exe " + MountPath + "/launch.py\n",
 	}
+
 	entries, _ := source.ReadDir("python") // Reading embedded files cannot fail.
 	for _, entry := range entries {
 		data, _ := source.ReadFile("python/" + entry.Name())
 		contents[entry.Name()] = string(data)
 	}
+
 	return contents
 })
 

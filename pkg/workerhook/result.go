@@ -47,6 +47,7 @@ func ParseResult(message string) *Result {
 	if !found || len(header) > maxHeaderBytes {
 		return nil
 	}
+
 	result := &Result{Message: strings.TrimSpace(text)}
 	if err := json.Unmarshal([]byte(header), result); err != nil {
 		return nil
@@ -54,9 +55,11 @@ func ParseResult(message string) *Result {
 	if ptr.Deref(result.Rank, 0) < 0 || ptr.Deref(result.PodIndex, 0) < 0 {
 		return nil
 	}
+
 	switch result.Kind {
 	case KindException, KindPeerError, KindHang:
 		return result
 	}
+
 	return nil
 }
