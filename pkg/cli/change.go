@@ -85,7 +85,9 @@ pods. To preserve progress, the training code must save and load checkpoints.`,
 
   # Suspend all TrainJobs with the label project=nlp
   kubectl trainjob suspend $(kubectl get trainjobs -l project=nlp -o name)`,
-	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, operationSuspended) })
+	}, func(ctx context.Context, c *cluster, name string) error {
+		return o.setSuspend(ctx, c, name, operationSuspended)
+	})
 }
 
 func newResumeCommand(parent *options) *cobra.Command {
@@ -98,7 +100,9 @@ func newResumeCommand(parent *options) *cobra.Command {
 If Kueue manages a TrainJob, it may suspend the TrainJob again.`,
 		Example: `  # Resume the TrainJob bert
   kubectl trainjob resume bert`,
-	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, operationResumed) })
+	}, func(ctx context.Context, c *cluster, name string) error {
+		return o.setSuspend(ctx, c, name, operationResumed)
+	})
 }
 
 // The operations of setSuspend, as they are printed.
@@ -183,6 +187,7 @@ func (o *rerunOptions) rerun(ctx context.Context, c *cluster, old string) error 
 	if err != nil {
 		return err
 	}
+
 	newJob, omitted := copyForRerun(job, o.keep)
 	if len(omitted) > 0 {
 		fmt.Fprintf(o.ErrOut, "Warning: labels and annotations not copied (use --keep to copy them): %s\n", strings.Join(omitted, ", "))
@@ -209,7 +214,9 @@ func (o *rerunOptions) rerun(ctx context.Context, c *cluster, old string) error 
 		if err == nil {
 			return o.printCreated(created, secret)
 		}
-		if !apierrors.IsAlreadyExists(err) || o.name != "" || n > maxNameSuffixes {
+
+		canTryNextName := o.name == "" && n <= maxNameSuffixes
+		if !apierrors.IsAlreadyExists(err) || !canTryNextName {
 			return err
 		}
 	}

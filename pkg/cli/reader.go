@@ -71,6 +71,7 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 		}
 
 		warned = outage
+
 		time.Sleep(100 * time.Millisecond) // Coalesce bursts of changes.
 		select {
 		case <-ctx.Done():
@@ -127,13 +128,15 @@ func list[T any, L runtime.Object](
 
 		s.objects = map[types.UID]runtime.Object{}
 		if changes != nil {
-			go s.apply(changes, opts.FieldSelector != "", c.changed)
+			byName := opts.FieldSelector != ""
+			go s.apply(changes, byName, c.changed)
 		}
 
-		if err := meta.EachListItem(response, func(object runtime.Object) error {
+		err = meta.EachListItem(response, func(object runtime.Object) error {
 			s.objects[object.(metav1.Object).GetUID()] = object
 			return nil
-		}); err != nil {
+		})
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -165,8 +168,8 @@ func (s *watchCache) apply(changes watch.Interface, byName bool, changed chan<- 
 		if change.Type == watch.Deleted && !final {
 			delete(s.objects, object.GetUID())
 		}
-
 		s.Unlock()
+
 		select {
 		case changed <- struct{}{}:
 		default:

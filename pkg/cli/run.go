@@ -72,7 +72,8 @@ completes. Ctrl-C detaches with exit code 130, and the TrainJob continues.`,
 	flags.SetInterspersed(false) // Flags after the script belong to the script.
 	flags.StringVar(&o.dir, "dir", ".", "Directory to upload. The script and --requirements are relative to it.")
 	flags.StringVarP(&o.file, "filename", "f", "", "File with a TrainJob that specifies other fields, or - for standard input.")
-	flags.StringVar(&o.runtime, "runtime", "", "TrainingRuntime or, if none has the name, ClusterTrainingRuntime. Defaults to torch-distributed.")
+	flags.StringVar(&o.runtime, "runtime", "",
+		"TrainingRuntime or, if none has the name, ClusterTrainingRuntime. Defaults to torch-distributed.")
 	flags.StringVar(&o.requirements, "requirements", "", "Requirements file that pip installs in each pod before training starts.")
 	flags.StringVar(&o.registry, "registry", "", "Repository to push the image to, with the code as a layer. Required above 1 MiB compressed.")
 	flags.StringVar(&o.platform, "platform", "linux/amd64", "Platform of the nodes, for --registry with a multi-platform image.")

@@ -59,7 +59,8 @@ func (f *jobFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.memory, "memory", "", "Memory request and limit per pod, such as 32Gi.")
 	flags.StringVar(&f.deadline, "deadline", "", "Maximum duration of the TrainJob, such as 12h or 2d.")
 	flags.StringVar(&f.progressDeadline, "progress-deadline", "", "How long training can be stalled before the attempt fails, such as 10m.")
-	flags.StringVar(&f.ttl, "ttl", "", `How long to keep the finished TrainJob and its code, or "never". Defaults to the runtime's TTL, or 7d.`)
+	flags.StringVar(&f.ttl, "ttl", "",
+		`How long to keep the finished TrainJob and its code, or "never". Defaults to the runtime's TTL, or 7d.`)
 	flags.StringArrayVarP(&f.env, "env", "e", nil, "Environment variable as NAME=VALUE, or NAME to copy your value. Can be repeated.")
 	flags.StringArrayVar(&f.secretEnv, "secret-env", nil, "Environment variable from a Secret, as NAME=SECRET:KEY. Can be repeated.")
 	flags.StringArrayVar(&f.volumes, "volume", nil, "PersistentVolumeClaim to mount, as CLAIM:PATH or CLAIM:PATH:ro. Can be repeated.")

@@ -129,6 +129,7 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	if more := len(s.Pods) - len(shown); more > 0 {
 		w.printf("... and %d more (use -o yaml to list all pods)\n", more)
 	}
+
 	repeatsMessage := func(e inspect.Event) bool { return strings.Contains(s.Message, e.Message) }
 	printEvents(w, slices.DeleteFunc(slices.Clone(s.Events), repeatsMessage), now)
 	printReadErrors(w, s.ReadErrors)
@@ -285,6 +286,7 @@ func printEvents(w *writer, events []inspect.Event, now time.Time) {
 	if len(events) == 0 {
 		return
 	}
+
 	w.printf("\nEvents:\n")
 	for _, e := range events[max(0, len(events)-maxEvents):] {
 		times := textIf(e.Count > 1, fmt.Sprintf(" (%d times)", e.Count))
