@@ -44,9 +44,13 @@ func (r Indexes) Label(pod *corev1.Pod) string {
 	if index, ok := r.Get(pod); ok {
 		return "pod " + strconv.Itoa(index)
 	}
-	if replica, index := podinfo.Position(pod); replica == 0 && index == 0 {
-		return cmp.Or(replicatedJobName(pod), pod.Name)
+
+	replica, index := podinfo.Position(pod)
+	isFirst := replica == 0 && index == 0
+	if name := replicatedJobName(pod); isFirst && name != "" {
+		return name
 	}
+
 	return pod.Name
 }
 
@@ -78,7 +82,9 @@ func LatestPods(pods []corev1.Pod) []*corev1.Pod {
 	sorted := SortPodsByIndex(pods)
 	var latest []*corev1.Pod
 	for i, pod := range sorted {
-		if _, index := podinfo.Position(pod); i+1 == len(sorted) || index < 0 || comparePodIndexes(pod, sorted[i+1]) != 0 {
+		_, index := podinfo.Position(pod)
+		isReplaced := index >= 0 && i+1 < len(sorted) && comparePodIndexes(pod, sorted[i+1]) == 0
+		if !isReplaced {
 			latest = append(latest, pod)
 		}
 	}

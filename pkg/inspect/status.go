@@ -185,7 +185,8 @@ func NewStatus(o *Objects, now time.Time) *Status {
 
 	s.BackoffLimit = trainjob.Limits(job).BackoffLimit
 	s.Recovery = ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
-	if s.BlockedBy = job.Status.BlockedBy.DeepCopy(); s.BlockedBy != nil {
+	s.BlockedBy = job.Status.BlockedBy.DeepCopy()
+	if s.BlockedBy != nil {
 		s.BlockedBy.Message = redact.Sanitize(s.BlockedBy.Message)
 	}
 
@@ -194,7 +195,8 @@ func NewStatus(o *Objects, now time.Time) *Status {
 	s.Attempts = attemptRecords(job)
 	s.SavedLogs = o.SavedLogs
 
-	if s.Stall = job.Status.GetStall().DeepCopy(); s.Stall != nil {
+	s.Stall = job.Status.GetStall().DeepCopy()
+	if s.Stall != nil {
 		s.Stall.Message = redact.Sanitize(s.Stall.Message)
 	}
 
@@ -209,9 +211,11 @@ func NewStatus(o *Objects, now time.Time) *Status {
 	s.Deadline, s.TTL = getLimits(job, now)
 	if !trainjob.IsManaged(job) {
 		s.ManagedBy = ptr.Deref(job.Spec.ManagedBy, "")
+
+		// MultiKueue does not pass these on to the worker cluster.
 		s.TTL = nil
 		s.BackoffLimit = nil
-		s.ProgressDeadlineSeconds = nil // MultiKueue does not pass these on to the worker cluster.
+		s.ProgressDeadlineSeconds = nil
 	}
 
 	indexes := GetIndexes(o)

@@ -108,7 +108,12 @@ func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) 
 	if spent := trainjob.TimeSpent(&job.Status, now); spent != nil {
 		return secondsToDuration(spent.SuspendedSeconds + spent.PendingSeconds), secondsToDuration(spent.RunningSeconds + spent.StalledSeconds)
 	}
-	running := cmp.Or(firstRunningTime(job), now)
+
+	running := firstRunningTime(job)
+	if running.IsZero() {
+		running = now
+	}
+
 	return max(running.Sub(job.CreationTimestamp.Time), 0), max(now.Sub(running), 0)
 }
 
@@ -116,7 +121,9 @@ func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) 
 func firstRunningTime(job *trainer.TrainJob) time.Time {
 	status := &job.Status
 	state := GetState(job)
-	if status.FirstRunningTime != nil || status.TimeSpent != nil || state == trainer.TrainJobPending || state == trainer.TrainJobSuspended {
+	isReported := status.FirstRunningTime != nil || status.TimeSpent != nil
+	isWaiting := state == trainer.TrainJobPending || state == trainer.TrainJobSuspended
+	if isReported || isWaiting {
 		return timeOrZero(status.FirstRunningTime)
 	}
 
