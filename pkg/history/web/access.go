@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -18,18 +17,29 @@ import (
 // a deleted namespace requires cluster-wide permissions.
 func (s *Server) canGet(ctx context.Context, user *auth.User, resource auth.Resource, job *history.Summary) (bool, error) {
 	all, err := s.Authorizer.CanGet(ctx, user, resource, metav1.NamespaceAll)
-	if all || err != nil || job.NamespaceUID == "" || job.NamespaceUID != s.NamespaceUID(job.Namespace) {
+	if all || err != nil {
 		return all, err
 	}
+
+	namespaceExists := job.NamespaceUID != "" && job.NamespaceUID == s.NamespaceUID(job.Namespace)
+	if !namespaceExists {
+		return false, nil
+	}
+
 	return s.Authorizer.CanGet(ctx, user, resource, job.Namespace)
 }
 
 // authorize returns history.ErrNotFound if user is not allowed to read the record of job, to avoid revealing that it exists.
 func (s *Server) authorize(ctx context.Context, user *auth.User, job *history.Summary) error {
-	if allowed, err := s.canGet(ctx, user, auth.TrainJobs, job); !allowed {
-		return cmp.Or(err, history.ErrNotFound)
+	allowed, err := s.canGet(ctx, user, auth.TrainJobs, job)
+	if allowed {
+		return nil
 	}
-	return nil
+	if err != nil {
+		return err
+	}
+
+	return history.ErrNotFound
 }
 
 // restrictQuery limits q to the TrainJobs that user is authorized to read. It does not change q if user has
@@ -69,7 +79,13 @@ func (s *Server) restrictQuery(ctx context.Context, user *auth.User, q *history.
 		}
 	}
 
-	return cmp.Or(append(errs, ctx.Err())...)
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+
+	return ctx.Err()
 }
 
 // hideLogs removes container output from a record, including termination messages, which the kubelet can copy from

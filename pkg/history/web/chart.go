@@ -109,6 +109,7 @@ func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
 			training := spans[0].Phase == inspect.PhaseRunning || spans[0].Phase == inspect.PhaseStalled
 			interrupted = interrupted || !training
 		}
+
 		c.LastX = timeline.Position(s.at)
 		c.LastY = y(s.value)
 		if interrupted {
@@ -136,8 +137,8 @@ func valueTicks(low, high float64) []float64 {
 		low = 0
 		high = 1
 	} else if high-low < size/1000 { // Widen the range to avoid duplicate labels.
-		low = low - size/10
-		high = high + size/10
+		low -= size / 10
+		high += size / 10
 	}
 
 	minStep := (high - low) / 5
@@ -164,7 +165,7 @@ func formatNumber(value float64, digits int) string {
 	suffix := ""
 	if size := math.Abs(value); size >= 1e4 && size < 1e15 {
 		power := int(math.Log10(size)) / 3
-		value = value / math.Pow10(3*power)
+		value /= math.Pow10(3 * power)
 		suffix = " kMBT"[power : power+1]
 	}
 	return strings.Replace(strconv.FormatFloat(value, 'g', digits, 64), "e-0", "e-", 1) + suffix

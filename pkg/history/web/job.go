@@ -134,13 +134,15 @@ func recordJSON(records []*history.Record) ([]byte, error) { return json.Marshal
 // latestPage redirects to the newest TrainJob with a given name.
 func (s *Server) latestPage(w http.ResponseWriter, r *http.Request, user *auth.User) error {
 	latest, err := s.Store.Latest(r.Context(), r.PathValue("namespace"), r.PathValue("name"))
-	if err == nil {
-		err = s.authorize(r.Context(), user, &latest)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		http.Redirect(w, r, "/jobs/"+url.PathEscape(string(latest.UID)), http.StatusFound)
+	if err := s.authorize(r.Context(), user, &latest); err != nil {
+		return err
 	}
-	return err
+
+	http.Redirect(w, r, "/jobs/"+url.PathEscape(string(latest.UID)), http.StatusFound)
+	return nil
 }
 
 func (s *Server) latestJSON(w http.ResponseWriter, r *http.Request, user *auth.User) error {
@@ -194,6 +196,7 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 	slices.SortStableFunc(v.Pods, func(a, b inspect.Pod) int {
 		return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), priority(a)-priority(b))
 	})
+
 	v.MorePods = max(len(v.Pods)-maxTableRows, 0)
 	v.Pods = v.Pods[:len(v.Pods)-v.MorePods]
 	v.Status.Events = lastN(v.Status.Events, maxTableRows)
@@ -221,7 +224,7 @@ func specYAML(record *history.Record) (string, error) {
 		Labels      map[string]string `json:"labels,omitempty"`
 		Annotations map[string]string `json:"annotations,omitempty"`
 		Spec        any               `json:"spec"`
-	}{job.Labels, job.Annotations, job.Spec})
+	}{Labels: job.Labels, Annotations: job.Annotations, Spec: job.Spec})
 	return string(text), err
 }
 

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -76,10 +75,19 @@ func (v listView) Column(label string, key history.SortKey) columnHeader {
 func (s *Server) withListLimit(ctx context.Context, user *auth.User, read func() error) error {
 	release, ok := s.lists.Acquire(ctx, user.Tenant())
 	if !ok {
-		return cmp.Or(ctx.Err(), auth.ErrTooManyRequests)
+		return acquireError(ctx)
 	}
 	defer release()
+
 	return read()
+}
+
+// acquireError returns the reason why a semaphore could not be acquired.
+func acquireError(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return auth.ErrTooManyRequests
 }
 
 // hasNamespaces reports whether q selects at least one namespace.
@@ -103,11 +111,12 @@ func (s *Server) listJSON(w http.ResponseWriter, r *http.Request, user *auth.Use
 	}
 
 	body, err := json.Marshal(page)
-	if err == nil {
-		respond(w, r, http.StatusOK, body)
+	if err != nil {
+		return err
 	}
 
-	return err
+	respond(w, r, http.StatusOK, body)
+	return nil
 }
 
 func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *auth.User) error {
@@ -137,11 +146,12 @@ func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *auth.Use
 	}
 
 	body, err := renderPage("list.html", "TrainJobs", v)
-	if err == nil {
-		respond(w, r, http.StatusOK, body)
+	if err != nil {
+		return err
 	}
 
-	return err
+	respond(w, r, http.StatusOK, body)
+	return nil
 }
 
 // listAndCount returns a page of TrainJobs and the number of TrainJobs in each state. Both queries can require an index
@@ -177,11 +187,15 @@ func (s *Server) parseQuery(r *http.Request, user *auth.User) (*history.Query, e
 		State:     trainer.TrainJobState(params.Get("state")),
 		Runtime:   params.Get("runtime"),
 		Text:      params.Get("text"),
-		Sort:      cmp.Or(history.SortKey(params.Get("sort")), history.SortByCreated),
+		Sort:      history.SortKey(params.Get("sort")),
 		Ascending: params.Get("order") == "asc",
 		Now:       s.Clock.Now(),
 		Cursor:    params.Get("cursor"),
 	}
+	if q.Sort == "" {
+		q.Sort = history.SortByCreated
+	}
+
 	if q.State != "" && !slices.Contains(history.States, q.State) {
 		return nil, badRequest("invalid state %q: must be one of %v", q.State, history.States)
 	}

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"embed"
 	"encoding/json"
@@ -208,7 +207,7 @@ func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request, user *auth
 	body, err := func() (_ []byte, err error) {
 		release, ok := s.reads.Acquire(ctx, user.Tenant())
 		if !ok {
-			return nil, cmp.Or(ctx.Err(), auth.ErrTooManyRequests)
+			return nil, acquireError(ctx)
 		}
 		defer release()
 
@@ -225,11 +224,12 @@ func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request, user *auth
 
 		return encode(records)
 	}()
-	if err == nil {
-		respond(w, r, http.StatusOK, body)
+	if err != nil {
+		return err
 	}
 
-	return err
+	respond(w, r, http.StatusOK, body)
+	return nil
 }
 
 func openAPIJSON(w http.ResponseWriter, r *http.Request, _ *auth.User) error {
