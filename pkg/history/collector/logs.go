@@ -79,7 +79,7 @@ func (r *logReader) enqueueFailures(pod *corev1.Pod) {
 		if terminated == nil {
 			terminated = s.LastTerminationState.Terminated
 			f.previous = true
-			restarts = restarts - 1
+			restarts--
 		}
 
 		if terminated == nil || terminated.ExitCode == 0 {
@@ -103,11 +103,10 @@ func (r *logReader) enqueueFailures(pod *corev1.Pod) {
 		if r.queued[pod.Namespace] < maxQueuedLogs && len(r.queue) < logQueueSize {
 			r.queued[pod.Namespace]++
 			r.queue <- f
-			r.seen.Add(key, true)
+			r.seen.Add(key, nil)
 		} else {
 			metrics.Dropped.WithLabelValues(pod.Namespace, metrics.ReasonMemoryLimit).Inc()
 		}
-
 		r.mu.Unlock()
 	}
 }
@@ -132,10 +131,12 @@ func (r *logReader) run(ctx context.Context) {
 
 func (r *logReader) fetch(ctx context.Context, f logRequest) {
 	r.mu.Lock()
-	if r.queued[f.pod.Namespace]--; r.queued[f.pod.Namespace] == 0 {
+	r.queued[f.pod.Namespace]--
+	if r.queued[f.pod.Namespace] == 0 {
 		delete(r.queued, f.pod.Namespace)
 	}
 	r.mu.Unlock()
+
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 
