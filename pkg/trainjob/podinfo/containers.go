@@ -55,7 +55,10 @@ func isPartiallyExited(pod *corev1.Pod) bool {
 			ready++
 		}
 	}
-	return pod.Status.Phase == corev1.PodRunning && exited > 0 && ready > 0 && exited+ready == len(pod.Status.ContainerStatuses)
+
+	othersAreReady := ready > 0 && exited+ready == len(pod.Status.ContainerStatuses)
+
+	return pod.Status.Phase == corev1.PodRunning && exited > 0 && othersAreReady
 }
 
 // findLingeringContainer returns a container that is running although the main container has exited and will not be
@@ -86,6 +89,7 @@ func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 		if t == nil || t.ExitCode == 0 {
 			return
 		}
+
 		// A container that never ran has no finish time.
 		earlier := exit != nil && !t.FinishedAt.IsZero() && t.FinishedAt.Before(&exit.FinishedAt)
 		if exit == nil || earlier {

@@ -1,7 +1,6 @@
 package podinfo
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -79,9 +78,11 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	default:
 		failure = newContainerFailure(pod, container, exit, preflight)
 	}
+
 	if failure.Time.Before(&pod.CreationTimestamp) {
 		failure.Time = pod.CreationTimestamp // The time is unknown, or the node's clock is behind.
 	}
+
 	return failure
 }
 
@@ -96,7 +97,9 @@ func backdateToHookResult(exit *corev1.ContainerStateTerminated) *corev1.Contain
 	if result == nil || result.Kind == workerhook.KindPeerError {
 		return exit
 	}
-	if result.Time < exit.StartedAt.Unix() || result.Time <= 0 || result.Time >= exit.FinishedAt.Unix() {
+
+	whileRunning := result.Time >= exit.StartedAt.Unix() && result.Time < exit.FinishedAt.Unix()
+	if result.Time <= 0 || !whileRunning {
 		return exit
 	}
 
@@ -382,5 +385,5 @@ func describeMemoryLimit(pod *corev1.Pod, container string) string {
 
 // failureReason returns the kubelet's reason if it is a valid status reason, and trainer.FailureError otherwise.
 func failureReason(reason string) string {
-	return cmp.Or(validReasonRegexp.FindString(reason), trainer.FailureError)
+	return validReasonOr(reason, trainer.FailureError)
 }
