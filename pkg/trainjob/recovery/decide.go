@@ -34,9 +34,11 @@ func Decide(in Input) trainjob.Decision {
 	if in.JobSet == nil || trainjob.IsFinished(in.Job) || trainjob.AttemptEnded(&in.Job.Status, in.JobSet) {
 		return trainjob.Decision{}
 	}
+
 	a := newAttempt(in)
 	decision := a.decide()
 	decision.RequeueAfter = a.requeueAfter
+
 	return decision
 }
 
@@ -54,6 +56,7 @@ func (a *attempt) decide() trainjob.Decision {
 	if end == nil {
 		end = a.findEnding()
 	}
+
 	if end != nil && a.restartable {
 		if end.cause != nil {
 			return a.restartOrFail(diagnosis{cause: end.cause})
@@ -67,6 +70,7 @@ func (a *attempt) decide() trainjob.Decision {
 
 		return a.restartOrFail(final)
 	}
+
 	if a.stopping() && interrupted == nil {
 		return decision
 	}
@@ -126,17 +130,17 @@ func newAttempt(in Input) *attempt {
 	}
 
 	if minNodes, maxNodes, elastic := trainjob.ElasticBounds(in.JobSet); elastic && a.status.Elastic == nil {
-		a.status.Elastic = &trainer.ElasticStatus{
-			MinNodes: minNodes,
-			MaxNodes: maxNodes,
-		} // The first status write is still pending.
+		// The first status write is still pending.
+		a.status.Elastic = &trainer.ElasticStatus{MinNodes: minNodes, MaxNodes: maxNodes}
 	}
 
 	hasLimit := trainjob.Limits(in.Job).BackoffLimit != nil
 	a.restartable = hasLimit && trainjob.IsSingleAttempt(in.JobSet) && !trainjob.IsBeingDeleted(in.Job)
+
 	a.jobs = filter(in.Children.Jobs, func(job *podinfo.Job) bool { return job.Attempt == a.number })
 	a.pods = filter(in.Children.Pods, func(pod *podinfo.Pod) bool { return pod.Attempt == a.number })
 	slices.SortFunc(a.pods, func(x, y *podinfo.Pod) int { return cmp.Compare(x.Name, y.Name) })
+
 	a.needed = a.neededJobs()
 	a.resumedAt = a.findResumeTime()
 
@@ -167,6 +171,7 @@ func (a *attempt) reached(t time.Time) bool {
 	if remaining <= 0 {
 		return true
 	}
+
 	if a.requeueAfter == 0 || remaining < a.requeueAfter {
 		a.requeueAfter = remaining
 	}
@@ -190,7 +195,10 @@ func (a *attempt) timestamp() metav1.Time { return metav1.NewTime(a.Now).Rfc3339
 
 // recoveryStatus returns a copy of status.recovery to modify.
 func (a *attempt) recoveryStatus() *trainer.RecoveryStatus {
-	return cmp.Or(a.status.Recovery.DeepCopy(), &trainer.RecoveryStatus{})
+	if a.status.Recovery == nil {
+		return &trainer.RecoveryStatus{}
+	}
+	return a.status.Recovery.DeepCopy()
 }
 
 // warning returns the status.blockedBy for a situation that the controller does not act on.

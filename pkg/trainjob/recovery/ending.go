@@ -45,9 +45,14 @@ func (a *attempt) findEnding() *ending {
 	if a.stopping() {
 		return nil
 	}
-	if end := a.failingJobWaitsOnlyForLostPods(); end != nil || a.trainingFinished() {
+
+	if end := a.failingJobWaitsOnlyForLostPods(); end != nil {
 		return end
 	}
+	if a.trainingFinished() {
+		return nil
+	}
+
 	return firstMatch(a.failedPodKeptRunning, a.rendezvousHostStopped, a.unschedulableWithoutExcludedNodes)
 }
 
@@ -237,6 +242,7 @@ func (a *attempt) rendezvousHostStopped() *ending {
 	hangs := filter(a.exits, func(f *trainer.Failure) bool {
 		return f.Attempt == a.number && f.Category == trainer.CategoryStall
 	})
+
 	for _, f := range filter(append(a.currentFailures(), hangs...), a.isRendezvousHost) {
 		pod := a.findPod(f.Pod)
 		stillRuns := pod != nil && !pod.Terminated && pod.DeletionTimestamp == nil
@@ -255,6 +261,7 @@ func (a *attempt) jobMayBeFailing() bool {
 	if a.firstFailedJob != nil || len(deletions) == len(failures) {
 		return false
 	}
+
 	return slices.ContainsFunc(deletions, func(f *trainer.Failure) bool { return !a.reached(f.Time.Add(jobStatusDelay)) })
 }
 
