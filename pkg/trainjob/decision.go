@@ -58,13 +58,15 @@ type Decision struct {
 
 // applyDecision updates the restart count, the last failure, the stall and the recovery history.
 func applyDecision(next *trainer.TrainJobStatus, observed Observed) {
-	js, decision := observed.JobSet, observed.Decision
+	js := observed.JobSet
+	decision := observed.Decision
 	if js != nil {
 		next.Restarts = max(next.Restarts, JobSetAttempt(js)-1)
 	}
 	if decision.LastFailure != nil {
 		next.LastFailure = decision.LastFailure
 	}
+
 	restartCanceled := decision.Action == ActionRestart && observed.Failure != nil
 	if decision.Recovery != nil && !restartCanceled {
 		next.Recovery = decision.Recovery.DeepCopy()
@@ -72,6 +74,7 @@ func applyDecision(next *trainer.TrainJobStatus, observed Observed) {
 	if decision.Action == ActionRestart && !restartCanceled {
 		next.Restarts = JobSetAttempt(js)
 	}
+
 	if !IsSameAttempt(next, js, observed.Pods) {
 		next.Training = nil
 	}
@@ -86,6 +89,7 @@ func settleRecovery(next *trainer.TrainJobStatus, js *jobset.JobSet, now metav1.
 	if recovery == nil {
 		return
 	}
+
 	if next.Training != nil {
 		recovery.PreflightRescheduled = false
 	}
@@ -111,17 +115,22 @@ func RestartMessage(status *trainer.TrainJobStatus, js *jobset.JobSet) string {
 	if js == nil || js.Status.Restarts == 0 {
 		return ""
 	}
+
 	restarts := js.Status.Restarts
 	message := fmt.Sprintf("Restarting after a failure (attempt %d)", restarts+1)
 	if restarts > 1 {
 		message = fmt.Sprintf("Restarting after %d failures (attempt %d)", restarts, restarts+1)
 	}
+
 	if f := status.LastFailure; f != nil && f.Attempt == restarts {
 		return textutil.JoinSentences(DescribeFailure(f), message)
 	}
-	if c := meta.FindStatusCondition(js.Status.Conditions, string(jobset.JobSetRestarting)); c != nil && c.Status == metav1.ConditionTrue {
+
+	c := meta.FindStatusCondition(js.Status.Conditions, string(jobset.JobSetRestarting))
+	if c != nil && c.Status == metav1.ConditionTrue {
 		return message + ": " + c.Message
 	}
+
 	return message
 }
 
@@ -140,10 +149,12 @@ func controllerRestartMessage(status *trainer.TrainJobStatus) string {
 	if f == nil || f.Attempt != status.Restarts {
 		return ""
 	}
+
 	noun, found := categoryNouns[f.Category]
 	if !found {
 		noun = "a failure"
 	}
+
 	return fmt.Sprintf("%s. Restarting after %s (attempt %d, %d of %d retries used)",
 		DescribeFailure(f), noun, status.Restarts+1, status.Recovery.CountedFailures, *status.Lifecycle.BackoffLimit)
 }

@@ -13,32 +13,46 @@ import (
 // Writing the status in that case would either require a second update to set status.training, or conclude the attempt
 // without knowing how its pods exited.
 func PodCacheIsStale(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed Observed) bool {
-	js, active := observed.JobSet, observed.Pods.Active
-	switch {
-	case js == nil || IsFinished(job) || AttemptEnded(&job.Status, js):
+	js := observed.JobSet
+	if js == nil || IsFinished(job) || AttemptEnded(&job.Status, js) {
 		return false
-	case JobSetFinishedCondition(js) == nil:
+	}
+
+	active := observed.Pods.Active
+	if JobSetFinishedCondition(js) == nil {
 		rjob, s := trainerJob(js, next)
 		becameReady := next.State == trainer.TrainJobRunning && next.Training == nil && next.Restarts == job.Status.Restarts
 		return becameReady && s.Ready > 0 && active.Has(rjob.Name)
-	case JobSetCompleted(js) && !IsSingleAttempt(js):
+	}
+
+	if JobSetCompleted(js) && !IsSingleAttempt(js) {
 		return false
-	case !JobSetCompleted(js) && CurrentFailure(next, js) == nil && active.Len() > 0:
+	}
+
+	failedWithoutCause := !JobSetCompleted(js) && CurrentFailure(next, js) == nil
+	if failedWithoutCause && active.Len() > 0 {
 		return true
 	}
+
 	// A Job finishes only after its pods have terminated.
 	return slices.ContainsFunc(js.Status.ReplicatedJobsStatus, func(s jobset.ReplicatedJobStatus) bool {
-		return s.Active == 0 && s.Failed+s.Succeeded > 0 && active.Has(s.Name)
+		finished := s.Active == 0 && s.Failed+s.Succeeded > 0
+		return finished && active.Has(s.Name)
 	})
 }
 
 // CurrentFailure returns status.lastFailure if it still affects the JobSet's current attempt. It returns nil otherwise,
 // or if the JobSet is nil.
 func CurrentFailure(status *trainer.TrainJobStatus, js *jobset.JobSet) *trainer.Failure {
-	if f := status.LastFailure; f != nil && js != nil && f.Attempt == JobSetAttempt(js) && !IsFailureOutdated(f, status, js) {
-		return f
+	f := status.LastFailure
+	if f == nil || js == nil {
+		return nil
 	}
-	return nil
+	if f.Attempt != JobSetAttempt(js) || IsFailureOutdated(f, status, js) {
+		return nil
+	}
+
+	return f
 }
 
 // IsFailureOutdated reports whether the failed pod has been replaced without a restart: because the JobSet was recreated

@@ -28,7 +28,10 @@ func recordAttempt(current, next *trainer.TrainJobStatus, observed Observed, now
 	js := observed.JobSet
 	decision := observed.Decision
 	cause := decision.LastFailure
-	if !decision.EndsWithFailure() || !IsSingleAttempt(js) || AttemptEnded(current, js) || cause == nil {
+	if !decision.EndsWithFailure() || cause == nil {
+		return
+	}
+	if !IsSingleAttempt(js) || AttemptEnded(current, js) {
 		return
 	}
 

@@ -3,7 +3,6 @@ package trainjob
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -150,7 +149,9 @@ func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, obs
 		next.Resources.ClaimTemplates = observed.ClaimTemplates
 	}
 
-	next.Elastic = cmp.Or(observed.Elastic.DeepCopy(), next.Elastic)
+	if observed.Elastic != nil {
+		next.Elastic = observed.Elastic.DeepCopy()
+	}
 	if previous := job.Status.Elastic; previous != nil {
 		next.Elastic.LastScaleDownTime = previous.LastScaleDownTime
 		if ptr.Deref(next.Resources.NumNodes, 0) < ptr.Deref(job.Status.Resources.NumNodes, 0) {
@@ -301,15 +302,19 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 		if !IsTrainingJob(rjob) {
 			continue
 		}
+
 		s := statuses[rjob.Name]
 		ready := observed.Pods.Ready[rjob.Name]
 		succeeded := observed.Pods.Succeeded[rjob.Name]
-		trainingStarted = trainingStarted || s.Active+s.Ready+s.Succeeded+s.Failed+succeeded > 0
+		if s.Active+s.Ready+s.Succeeded+s.Failed+succeeded > 0 {
+			trainingStarted = true
+		}
 
 		// Elastic training is complete once any pod succeeds, and the Job controller deletes the remaining pods.
 		hasQuorum := succeeded > 0 || ready >= ptr.Deref(next.Elastic, trainer.ElasticStatus{}).MinNodes
 		switch {
 		case isReplicatedJobReady(observed, next, rjob, s):
+			continue
 		case next.Elastic != nil && hasQuorum:
 			message = fmt.Sprintf("At least %d training pods are ready", next.Elastic.MinNodes)
 		default:
@@ -361,7 +366,6 @@ func hasInterruptedPod(observed Observed, next *trainer.TrainJobStatus, replicat
 // job, after the failure that the TrainJob is recovering from.
 func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	js := observed.JobSet
-	jobs := next.JobsStatus
 	notStarted := js == nil || JobSetSuspended(js)
 	switch {
 	case observed.Decision.Warning != nil:
@@ -372,25 +376,40 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 		return "Waiting for the JobSet to be created"
 	}
 
-	message := "Waiting for the JobSet to create its Jobs"
-	f := CurrentFailure(next, js)
-	if blocker := observed.Pods.BlockedBy; blocker != nil {
-		message = blocker.Message
-	} else if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active > s.Ready }); i >= 0 {
-		message = fmt.Sprintf("Waiting for the pods of replicated job %q to become ready", jobs[i].Name)
-	} else if f != nil || next.Training != nil { // JobSet reports the same counts for a Job without pods and an unstarted Job.
-		message = "Waiting for the pods to be replaced"
-	} else if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active+s.Succeeded+s.Failed == 0 }); i >= 0 {
-		message = fmt.Sprintf("Waiting for replicated job %q to start", jobs[i].Name)
-	}
-
-	if f != nil {
+	message := describeWait(observed, next)
+	if f := CurrentFailure(next, js); f != nil {
 		message = fmt.Sprintf("%s. Recovering from a failure in attempt %d. %s", DescribeFailure(f), f.Attempt, message)
 	} else if restart := RestartMessage(next, js); restart != "" && next.Training == nil {
 		message = restart + ". " + message
 	}
 
 	return message
+}
+
+// describeWait returns what a TrainJob that has a JobSet is waiting for. The first matching rule applies.
+func describeWait(observed Observed, next *trainer.TrainJobStatus) string {
+	if blocker := observed.Pods.BlockedBy; blocker != nil {
+		return blocker.Message
+	}
+
+	for _, s := range next.JobsStatus {
+		if s.Active > s.Ready {
+			return fmt.Sprintf("Waiting for the pods of replicated job %q to become ready", s.Name)
+		}
+	}
+
+	// JobSet reports the same counts for a Job without pods and an unstarted Job.
+	if CurrentFailure(next, observed.JobSet) != nil || next.Training != nil {
+		return "Waiting for the pods to be replaced"
+	}
+
+	for _, s := range next.JobsStatus {
+		if s.Active+s.Succeeded+s.Failed == 0 {
+			return fmt.Sprintf("Waiting for replicated job %q to start", s.Name)
+		}
+	}
+
+	return "Waiting for the JobSet to create its Jobs"
 }
 
 // suspendedMessage returns the status message for a suspended TrainJob, including any error that would block it on resume.

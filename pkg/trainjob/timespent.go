@@ -80,7 +80,10 @@ func NextTimeSpent(job *trainer.TrainJob, next *trainer.TrainJobStatus, now time
 // reportsNewHang reports whether next is the first status with a hang of the running attempt. Every pod reports the same hang.
 func reportsNewHang(current, next *trainer.TrainJobStatus) bool {
 	hang := next.LastFailure
-	if hang == nil || hang.StallStartTime == nil || current.Training == nil || current.Training.Attempt != hang.Attempt {
+	if hang == nil || hang.StallStartTime == nil {
+		return false
+	}
+	if current.Training == nil || current.Training.Attempt != hang.Attempt {
 		return false
 	}
 
