@@ -123,13 +123,19 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	}
 
 	// If the launcher starts after the workers, it cannot be gang-scheduled with them.
-	inOrder := in.Spec.StartupPolicy != nil && in.Spec.StartupPolicy.StartupPolicyOrder == jobset.InOrder
-	dependsOnWorkers := slices.ContainsFunc(in.TrainerJob.DependsOn, func(d jobset.DependsOn) bool { return d.Name == MPIWorkers })
-	if inOrder || dependsOnWorkers {
+	if launcherStartsLater(in) {
 		out.Gang = MPIWorkers
 	}
 
 	return out, nil
+}
+
+// launcherStartsLater reports whether JobSet starts the launcher only after the workers.
+func launcherStartsLater(in Input) bool {
+	inOrder := in.Spec.StartupPolicy != nil && in.Spec.StartupPolicy.StartupPolicyOrder == jobset.InOrder
+	dependsOnWorkers := slices.ContainsFunc(in.TrainerJob.DependsOn, func(d jobset.DependsOn) bool { return d.Name == MPIWorkers })
+
+	return inOrder || dependsOnWorkers
 }
 
 // launcherIsNode reports whether an MPI runtime has a launcher that is also the first training pod.
