@@ -35,8 +35,9 @@ type follower struct {
 	name    string
 
 	// job is the latest version of the TrainJob.
-	job     *trainer.TrainJob
-	state   string
+	job *trainer.TrainJob
+	// printed is the version whose state was printed last.
+	printed *trainer.TrainJob
 	streams map[string]*logStream // by pod name
 	running sync.WaitGroup
 	// abort stops following with an error that affects all streams.
@@ -90,9 +91,8 @@ func (f *follower) wait(ctx context.Context) error {
 		}
 
 		finished := trainjob.IsFinished(f.job)
-		if state := describeState(f.job); state != f.state && !finished {
-			fmt.Fprintln(f.ErrOut, state)
-			f.state = state
+		if !finished {
+			f.printStateChange()
 		}
 
 		err = f.startStreams(ctx, objects) // The streams outlive readCtx.
@@ -107,6 +107,21 @@ func (f *follower) wait(ctx context.Context) error {
 	f.running.Wait()
 
 	return context.Cause(ctx)
+}
+
+func (f *follower) printStateChange() {
+	state := describeState(f.job)
+	if last := f.printed; last != nil {
+		// While the pods exit, the TrainJob is Pending for a moment.
+		wasRunning := last.Status.State == trainer.TrainJobRunning && last.Status.Restarts == f.job.Status.Restarts
+		isExiting := wasRunning && f.job.Status.Reason == trainer.ReasonWaitingForPods
+		if isExiting || state == describeState(last) {
+			return
+		}
+	}
+
+	fmt.Fprintln(f.ErrOut, state)
+	f.printed = f.job
 }
 
 // printResult prints the terminal state, and returns an error unless the TrainJob has completed.

@@ -21,8 +21,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// failedLogLines is enough for a traceback and the report that torchrun prints after it.
-const failedLogLines = 80
+// failedLogLines is enough for the tracebacks of several workers and the report that torchrun prints after them.
+const failedLogLines = 200
 
 // runOptions holds the flags of the run command.
 type runOptions struct {
@@ -336,7 +336,10 @@ func (o *runOptions) printFailedLog(ctx context.Context, f *follower) {
 	}
 
 	// The Job has deleted the pod.
-	log := failure.Message
+	log, err := f.cluster.savedLog(ctx, f.job, failure.Attempt)
+	if err != nil {
+		log = failure.Message
+	}
 
 	lines := strings.Split(strings.TrimSpace(log), "\n")
 	for _, line := range lines[max(0, len(lines)-failedLogLines):] {

@@ -60,8 +60,9 @@ func (p *project) stacks(flags ...string) (report stacks.Report, groups string) 
 
 func testRun(a *acceptance) string {
 	p := newProject(a.scenario, a.runtime("torch-distributed"))
-	p.run("--processes=1", "--", "train.py", "--log", "x", "$(HOME)", "$(PET_NNODES)", "$$", "--", "").ExpectExit(0,
-		"first version in attempt 1 with 2 processes and arguments ['--log', 'x', '$(HOME)', '$(PET_NNODES)', '$$', '--', '']", "Complete\n")
+	p.run("--processes=1", "--", "train.py", "--log", "x", "$(HOME)", "$(PET_NNODES)", "$$", "${local_rank}", "--", "").ExpectExit(0,
+		"first version in attempt 1 with 2 processes and arguments ['--log', 'x', '$(HOME)', '$(PET_NNODES)', '$$', '${local_rank}', '--', '']",
+		"Complete\n")
 
 	return "A directory was uploaded, and trained in 2 pods."
 }

@@ -70,21 +70,20 @@ func isLauncherModule(module string) bool {
 
 // Command returns the command line with the launcher of a framework, such as "torch".
 func (p Program) Command(framework string) []string {
-	var launcher []string
-
-	// Without "--", torchrun rejects the program's --log as an ambiguous abbreviation of its own options.
+	// Without "--", torchrun rejects the program's --log as an ambiguous abbreviation of its own options. It also expands
+	// $local_rank and $$, so its arguments are escaped once more than the kubelet requires.
 	switch {
 	case p.Script != "" && framework == "torch":
-		launcher = []string{"torchrun", "--", p.Script}
+		return EscapeAll(append([]string{"torchrun", "--", p.Script}, p.Args...))
 	case p.Module != "" && framework == "torch":
-		launcher = []string{"torchrun", "-m", "--", p.Module}
+		return EscapeAll(append([]string{"torchrun", "-m", "--", p.Module}, p.Args...))
 	case p.Script != "":
-		launcher = []string{"python", "-u", p.Script}
+		return append([]string{"python", "-u", p.Script}, p.Args...)
 	case p.Module != "":
-		launcher = []string{"python", "-u", "-m", p.Module}
+		return append([]string{"python", "-u", "-m", p.Module}, p.Args...)
 	}
 
-	return slices.Concat(launcher, p.Args)
+	return p.Args
 }
 
 // Escape protects an argument or the value of an environment variable from the kubelet, which expands $(NAME) and $$.

@@ -7,7 +7,7 @@ import (
 
 func TestCommand(t *testing.T) {
 	for _, tc := range []struct{ args, framework, want string }{
-		{args: "train.py --log x $(HOME) it's", framework: "torch", want: `torchrun -- train.py --log x '$(HOME)' 'it'\''s'`},
+		{args: "train.py --log x $(HOME) it's", framework: "torch", want: `torchrun -- train.py --log x '$$(HOME)' 'it'\''s'`},
 		{args: "python3 -u bin/train -m x", framework: "torch", want: "torchrun -- bin/train -m x"},
 		{args: "-m p.train a", framework: "torch", want: "torchrun -m -- p.train a"},
 		{args: "python -m p.train", framework: "jax", want: "python -u -m p.train"},

@@ -122,7 +122,7 @@ func TestPluginRunFlags(t *testing.T) {
 	p.run(t, "--dry-run -o yaml --image=a:1 --gpus=8 --cpu=2 --memory=1Gi --processes=3 -e A=$(B) --queue=q --deadline=1h "+
 		"--progress-deadline=10m train.py --nodes $$").ExpectExit(0,
 		"kind: Secret\n", "---\n", "kind: TrainJob\n", "image: a:1", `nvidia.com/gpu: "8"`, `cpu: "2"`, "memory: 1Gi", "numProcPerNode: 3",
-		"value: $$(B)", "queue-name: q", "activeDeadlineSeconds: 3600", "progressDeadlineSeconds: 600", "- --nodes\n", "- $$$$\n")
+		"value: $$(B)", "queue-name: q", "activeDeadlineSeconds: 3600", "progressDeadlineSeconds: 600", "- --nodes\n", "- $$$$$$$$\n")
 	p.run(t, "--dry-run --detach --nodes=2 -- python -O train.py").ExpectExit(0, "without torchrun", "Retries: 3")
 
 	if objects := p.objects(t); objects != "" {
