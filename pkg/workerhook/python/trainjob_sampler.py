@@ -40,13 +40,14 @@ def describe_activity(stack):
     return ""
 
 
-def take_sample(diagnosis):
+def take_sample(watcher):
     try:
         stack = main_stack()
     except KeyError:  # The interpreter is starting or exiting.
         return {}
     frames = [f"{frame.f_code.co_filename}:{line} in {frame.f_code.co_name}" for frame, line in reversed(stack[:MAX_FRAMES])]
-    hang = diagnosis.message if diagnosis else ""
+    diagnosis = watcher.diagnosis  # It remains for a few seconds after training has continued.
+    hang = diagnosis.message if diagnosis and watcher.paused else ""
     return {"location": locate(stack), "activity": describe_activity(stack), "stack": frames, "hang": hang}
 
 
@@ -73,7 +74,7 @@ class Server:
             while os.path.samestat(self.file, os.fstat(self.listener.fileno())):
                 connection, _ = self.listener.accept()
                 with connection, contextlib.suppress(OSError):
-                    sample = take_sample(self.watcher.diagnosis)  # First, because each system call lets the main thread continue.
+                    sample = take_sample(self.watcher)  # First, because each system call lets the main thread continue.
                     if is_trusted(connection):
                         connection.settimeout(MIN_TIMEOUT_SECONDS)
                         connection.sendall(json.dumps(sample).encode())
