@@ -84,7 +84,6 @@ func testTrain(a *acceptance) string {
 // testCrash verifies that the killed process is reported, and not one of its peers, which then fail as well.
 func testCrash(a *acceptance) string {
 	a.useTrainingScript(4, 1, 2)
-	last := a.processes - 1
 	pod := a.submitWithFaultInLastProcess(a.runtime("torch-distributed"), "os.kill(os.getpid(), 9)")
 	a.waitForFailureReason(trainer.FailureError)
 	a.expectRecovery("Signal 9 (SIGKILL)")
