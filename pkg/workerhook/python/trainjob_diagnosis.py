@@ -135,8 +135,7 @@ class Snapshot:
             return None
         waiter, member = self.waiters[0], members[0]
         return [], (
-            f"rank {waiter.rank} is waiting in {waiter.waiting[2]} at {waiter.location}, "
-            f"and rank {member.rank} is at {member.location}"
+            f"rank {waiter.rank} is waiting in {waiter.waiting[2]} at {waiter.location}, and rank {member.rank} is at {member.location}"
         )
 
     def deadlock_between_groups(self):
