@@ -137,7 +137,9 @@ func (c *Cluster) auditBarrier(ctx context.Context) (AuditPosition, error) {
 	if err != nil {
 		return 0, err
 	}
-	if _, err := fetch(c.probe, request); err != nil {
+	// Unlike a readiness probe, this request is not retried, so it needs a timeout that suits a busy machine.
+	client := &http.Client{Transport: c.probe.Transport, Timeout: time.Minute}
+	if _, err := fetch(client, request); err != nil {
 		return 0, fmt.Errorf("failed to send the audit log marker request: %w", err)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, 30*time.Second,
