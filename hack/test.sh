@@ -22,22 +22,20 @@ other_packages=(./test/integration/{browser,deploy,model})
 guide_tests='Guide$|^TestDocumented|^TestQuickstart$|^TestPluginDocs$'
 
 # The smoke suite runs these integration tests, which cover the main path. Keep it short, because make test includes it.
+# Each package starts its own control plane.
 smoke_tests=(
   # A TrainJob's lifecycle.
   stack.Test{TorchLifecycle,PodFailure,PendingAfterInitializers,KueueSuspendAndResume}
   # Runtime snapshots (KEP-2599).
   stack.TestRuntimeEditWhileSuspended
-  controller.Test{RuntimeChangesAfterSnapshot,SnapshotFormat,DeletedSnapshotRecreation,WaitForRuntime}
   # Deadlines and TTLs (KEP-2899).
   stack.Test{DeadlineDeletesPods,TTLDeletesDependents}
-  controller.Test{RunPolicyDefaults,DeadlineWhileSuspended,TTLAfterFailure}
   # Environment variables for init containers (KEP-3416).
   stack.TestEnvInjection
   # Admission.
   webhook.Test{KubectlErrors,KubectlWarnings,PatchTimeDefaulting,DryRun}
-  # Restarts of the controller, and of a TrainJob.
-  controller.TestDeadlineExceededDuringControllerDowntime
-  recovery.Test{LastFailure,AllPodsEvictedWithExitCodeZero}
+  # Restarts of a TrainJob, and of the controller.
+  recovery.Test{LastFailure,DisruptionWhileControllerIsDown}
 )
 
 # Disable cgo, like all other builds, so that they share the build cache.
@@ -113,7 +111,8 @@ select_packages() {
 # Each suite is a function named suite_NAME, which runs in its own process.
 
 suite_unit() {
-  race_test ./apis/... ./cmd/... ./pkg/... ./test/integration/model
+  # The preflight tests mostly wait for timeouts, so run more tests at once than there are cores.
+  race_test -p $(($(getconf _NPROCESSORS_ONLN) + 1)) -parallel 8 ./apis/... ./cmd/... ./pkg/... ./test/integration/model
   if ! is_long; then return; fi
   # Failing inputs are written to testdata/fuzz. Commit them with the fix.
   while IFS=': ' read -r file _ target; do
