@@ -285,10 +285,10 @@ func TestPendingAfterInitializers(t *testing.T) {
 	checkPending := func() string {
 		job := env.TrainJob(t, namespace, "a")
 		switch {
-		case job.Status.State != trainer.TrainJobPending || !harness.HasReason(&job.Status, trainer.ReasonWaitingForPods):
-			return fmt.Sprintf("got state %s, want Pending with reason WaitingForPods", job.Status.State)
-		case !strings.Contains(job.Status.Message, `"node"`):
-			return "expected the status message to mention the trainer's replicated job, got: " + job.Status.Message
+		case job.Status.State != trainer.TrainJobPending || job.Status.Reason != corev1.PodReasonUnschedulable:
+			return fmt.Sprintf("got state %s/%s, want Pending/Unschedulable", job.Status.State, job.Status.Reason)
+		case !strings.Contains(job.Status.Message, `"a-node-0-`):
+			return "expected the status message to mention a training pod, got: " + job.Status.Message
 		}
 		return ""
 	}
