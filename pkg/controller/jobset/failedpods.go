@@ -43,7 +43,7 @@ func kindOfFailure(pod *podinfo.Pod) failureKind {
 		reason:     pod.Failure.Reason,
 		firstIndex: pod.Index == 0,
 		notStarted: pod.NotStarted,
-		ownError:   pod.OwnError != nil || trainjob.IsOwnError(pod.Failure),
+		ownError:   pod.ConcurrentError != nil || trainjob.IsOwnError(pod.Failure),
 	}
 }
 

@@ -117,20 +117,26 @@ func laterExitTime(pod *corev1.Pod, failure *trainer.Failure) *metav1.Time {
 	return nil
 }
 
-// ownErrorBefore returns the own error of a container that exited after its pod was disrupted, unless the error clearly
-// followed the disruption. It returns nil if the pod's failure is not a disruption.
-func ownErrorBefore(pod *corev1.Pod, failure *trainer.Failure) *trainer.Failure {
+// concurrentError returns the error of a container that did not clearly fail before or because of its pod's disruption. It
+// returns nil if the pod's failure is not a disruption, or if the container names no error other than a signal or a peer error.
+func concurrentError(pod *corev1.Pod, failure *trainer.Failure) *trainer.Failure {
 	if failure.Category != trainer.CategoryDisruption || ptr.Deref(failure.ExitCode, 0) == 0 {
 		return nil
 	}
 
 	container, exit := findExit(pod)
-	own := newContainerFailure(pod, container, backdateToHookResult(exit), nil)
-	if !trainjob.IsOwnError(own) || own.Time.Sub(failure.Time.Time) > MaxClockSkew {
+	concurrent := newContainerFailure(pod, container, backdateToHookResult(exit), nil)
+	if concurrent.Time.Sub(failure.Time.Time) > MaxClockSkew {
 		return nil
 	}
 
-	return own
+	isError := concurrent.Reason == trainer.FailureError || concurrent.Reason == trainer.FailureGPUHardwareError
+	logged := isError && trainjob.LastError(exit.Message) != "" && !diedOfSIGTERM(exit)
+	if !logged && !trainjob.IsOwnError(concurrent) {
+		return nil
+	}
+
+	return concurrent
 }
 
 // exitedBeforeStop reports whether a container's exit, rather than the stop, determined the result of the pod.

@@ -97,8 +97,8 @@ type Pod struct {
 	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are left empty. If
 	// the pod reports a hang, the category is Stall and the index is that of the pod with the hung process, or nil.
 	Failure *trainer.Failure
-	// OwnError is set if Failure is a disruption, and the container had an own error that may have preceded it.
-	OwnError *trainer.Failure
+	// ConcurrentError is set if Failure is a disruption, and the container had an error that may have preceded it.
+	ConcurrentError *trainer.Failure
 }
 
 // Lingering describes a container that keeps a pod running after its main container has exited.
@@ -132,7 +132,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 	info.Failure = getPodFailure(pod, info.Preflight)
 	if info.Failure != nil {
 		info.Failure.ExitTime = laterExitTime(pod, info.Failure)
-		info.OwnError = ownErrorBefore(pod, info.Failure)
+		info.ConcurrentError = concurrentError(pod, info.Failure)
 	}
 
 	_, ready := ConditionTrueSince(pod, corev1.PodReady)

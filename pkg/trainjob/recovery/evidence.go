@@ -36,8 +36,8 @@ func (a *attempt) collectEvidence() {
 	for _, pod := range failed {
 		exits = append(exits, exitOf(pod))
 		failures = append(failures, faultsReportedBy(pod, byIndex)...)
-		if pod.OwnError != nil && !a.removedByScaleDown(pod.Index) {
-			failures = append(failures, pod.Identify(*pod.OwnError))
+		if pod.ConcurrentError != nil && !a.removedByScaleDown(pod.Index) {
+			failures = append(failures, pod.Identify(*pod.ConcurrentError))
 		}
 	}
 

@@ -65,6 +65,14 @@ var sequences = map[string]sequence{
 			{122, failedAt(102)},
 		}
 	}},
+	"a logged exception that is reported late": {want: "Restart Error/Error p0 counted", steps: func(s0, s1 int) []step {
+		return []step{
+			{100, pod("p1", lostPeer(100+s1))},
+			{100, pod("p0", deleted(100))}, {100, jobFailing(100)},
+			{103, pod("p0", failedWith("ValueError: x", 100+s0))}, cleanedUp("p0", 103),
+			{104, failedAt(100)},
+		}
+	}},
 	"an exception, and then a drain of both nodes": {want: "Restart Error/Error p0 counted", steps: func(s0, s1 int) []step {
 		return []step{
 			{100, pod("p0", raised(100+s0, 100+s0))},
