@@ -40,11 +40,11 @@ func testFiveFaults(t *testing.T) {
 		firstPod(spec).Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("2Gi")}
 	}
 	const attempt = `int(os.environ["TRAINJOB_ATTEMPT"])`
-	r := newEndlessTraining(t, "torch-distributed", 4, attempt+" == 6", withBackoffLimit(5), withProgressDeadline, limitMemory)
+	r := newEndlessTraining(t, "torch-distributed", 4, "False", withProgressDeadline, limitMemory)
 	plugin := r.pluginForEditor()
 
 	var faults []string
-	for i, fault := range []string{raiseKeyError, abortLikeNCCL, blockForever, "torch.ones(2**32, dtype=torch.uint8)", `print("evict me")`} {
+	for i, fault := range []string{raiseKeyError, abortLikeNCCL, blockForever, `print("evict me")`, "torch.ones(2**32, dtype=torch.uint8)"} {
 		faults = append(faults, fmt.Sprintf("if %s == %d: %s", attempt, i+1, fault))
 	}
 	r.addFault(3, strings.Join(faults, "\n            "))
@@ -53,22 +53,23 @@ func testFiveFaults(t *testing.T) {
 	r.waitForLine("evict me")
 	evicted := r.pod(1)
 	r.evict(*evicted)
-	r.expectComplete(4)
+	r.waitForState(trainer.TrainJobFailed, trainingTimeout)
 	env.Kubectl(t, "-n", r.namespace, "delete", "--raw", "/api/v1/namespaces/"+r.namespace+"/events")
 
 	expectMatches(t, plugin("status", r.job),
 		`(?m)^1 .* ago +KeyError: 'label' at `+r.lineOf(raiseKeyError)+` in main \(rank 3, node n\d\)$`,
 		`(?m)^2 .* ago +`+cudaError+` \(rank 3, node n\d\)$`,
 		`(?m)^3 .* ago +Hang at `+r.lineOf(blockForever)+` in main \(rank 3, node n\d\)$`,
-		`(?m)^4 .* ago +OOMKilled: the container's memory limit is 2Gi \(pod 1, node n\d\)$`,
-		`(?m)^5 .* ago +Pod 1 was evicted from node `+evicted.Spec.NodeName+` \(not counted\)$`,
+		`(?m)^4 .* ago +Pod 1 was evicted from node `+evicted.Spec.NodeName+` \(not counted\)$`,
+		`(?m)^5 .* ago +OOMKilled: the container's memory limit is 2Gi \(pod 1, node n\d\)$`,
 		`Lost: .* to restarts and stalls`,
-		"kubectl trainjob logs "+r.job+" -n "+r.namespace+" --attempt 4")
+		"kubectl trainjob logs "+r.job+" -n "+r.namespace+" --attempt 5")
 
-	for i, want := range []string{"KeyError: 'label'", cudaError, "waiting for rank 3", faultMarker} {
+	for i, want := range []string{"KeyError: 'label'", cudaError, "waiting for rank 3"} {
 		expectMatches(t, plugin("logs", r.job, "--attempt", fmt.Sprint(i+1)), "End of the log of pod "+r.job+"-node-0-1-", want)
 	}
-	expectMatches(t, plugin("logs", r.job, "--attempt", "5"), "a disruption ended it")
+	expectMatches(t, plugin("logs", r.job, "--attempt", "4"), "a disruption ended it")
+	expectMatches(t, plugin("logs", r.job, "--attempt", "5"), faultMarker)
 
 	status := r.getJob().Status
 	spent := status.TimeSpent
