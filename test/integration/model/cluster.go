@@ -169,6 +169,8 @@ func (s *simulation) updateJobSetStatus(js *jobset.JobSet, job *batchv1.Job) {
 func (s *simulation) runGarbageCollector(ctx context.Context, random *rand.Rand) {
 	resources := slices.Sorted(maps.Keys(kinds))
 	s.runLoop(ctx, random, 2*time.Second, func() (again bool) {
+		s.failUnscheduledPods()
+
 		var keys []key
 		byKey, byUID, dependents := map[key]*object{}, map[types.UID]*object{}, map[types.UID]int{}
 		for _, resource := range resources {
@@ -199,6 +201,16 @@ func (s *simulation) runGarbageCollector(ctx context.Context, random *rand.Rand)
 		}
 		return again
 	})
+}
+
+// failUnscheduledPods terminates the deleted pods that have no kubelet, as the pod garbage collector does.
+func (s *simulation) failUnscheduledPods() {
+	objects, _ := s.server.list(pods)
+	for _, o := range objects {
+		if pod := s.server.pod(o); pod.DeletionTimestamp != nil && pod.Spec.NodeName == "" && !isTerminal(pod) {
+			s.patch(actorGC, podKey(pod), `{"status":{"phase":"Failed"}}`)
+		}
+	}
 }
 
 func isPropagationFinalizer(finalizer string) bool {

@@ -3,7 +3,6 @@ package model
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -24,6 +23,8 @@ import (
 const (
 	// maxWrites is the maximum number of writes that the controller may make for one TrainJob, even if requests fail.
 	maxWrites = 150
+	// maxWritesPerAttempt is added to maxWrites for each restart of a broken program.
+	maxWritesPerAttempt = 15
 	// maxSyncDuration bounds how long an in-flight sync can keep writing after a change.
 	maxSyncDuration = 2 * time.Second
 
@@ -54,6 +55,8 @@ type checker struct {
 	// attempts has an entry for every JobSet that the controller has created. faults holds the first fault of each pod.
 	attempts map[types.UID]*attempt
 	faults   map[types.UID]*podFault
+	// lastFaultAt is when the latest pod fault began.
+	lastFaultAt time.Time
 	// expectIdle is true once the controller is expected to be idle. After that, requests are allowed only
 	// for the TrainJobs in the retrying set.
 	expectIdle bool
@@ -81,11 +84,23 @@ type history struct {
 	jobSetReasons []string
 	// faultyPods holds the names of the TrainJob's pods that have had a fault.
 	faultyPods []string
+	// misleadingPods holds the names of the healthy pods that have exited with an error that looks like their own.
+	misleadingPods sets.Set[string]
+	// blamedNodes holds the nodes that have been the root cause of a node fault, until the exclusions are dropped.
+	blamedNodes sets.Set[string]
+	// suspicions counts the attempts that have ended with a suspected disruption.
+	suspicions int
+	// shortAttempts counts the consecutive attempts that increase the backoff.
+	shortAttempts int
+	// undisturbedAttempts counts the consecutive attempts that have ended without a real disruption or node fault.
+	undisturbedAttempts int
 	// allAttempts has an entry for each of the TrainJob's JobSets. attempts maps each attempt number to the latest one.
 	allAttempts []*attempt
 	attempts    map[int32]*attempt
 	// everSuspended is true if the TrainJob has ever been suspended.
 	everSuspended bool
+	// everScaled is true if its node count has ever changed.
+	everScaled bool
 }
 
 func newChecker(s *simulation) *checker {
@@ -190,11 +205,17 @@ func (c *checker) record(write change) {
 	case write.resource == trainJobs:
 		job := c.server.trainJob(o)
 		if h = c.histories[job.UID]; h == nil {
-			h = &history{snapshots: map[types.UID]string{}, attempts: map[int32]*attempt{}}
+			h = &history{
+				snapshots:      map[types.UID]string{},
+				attempts:       map[int32]*attempt{},
+				misleadingPods: sets.New[string](),
+				blamedNodes:    sets.New[string](),
+			}
 			c.histories[job.UID] = h
 		}
 		if h.job == nil || getNumNodes(h.job) != getNumNodes(job) {
 			h.scaledAt = time.Now()
+			h.everScaled = h.job != nil
 		}
 		if !isSuspended(o) {
 			h.suspendedAt = time.Time{}
@@ -210,9 +231,10 @@ func (c *checker) record(write change) {
 		c.recordPod(a, c.server.pod(o))
 	case h == nil:
 	case write.resource == jobSets && write.before == nil:
-		a := &attempt{history: h, jobSet: o.GetUID(), createdAt: time.Now()}
+		a := &attempt{history: h, jobSet: o.GetUID(), number: getAttemptNumber(c.server.jobSet(o)), createdAt: time.Now()}
+		a.followsRunning = a.number > 1 && h.job.Status.FirstRunningTime != nil
 		c.attempts[a.jobSet] = a
-		h.attempts[getAttemptNumber(c.server.jobSet(o))] = a
+		h.attempts[a.number] = a
 		h.allAttempts = append(h.allAttempts, a)
 	case write.resource == configMaps && write.key != snapshotKey(h.job.Name):
 	case write.resource == configMaps && lost:
@@ -257,8 +279,14 @@ func (c *checker) checkWrite(write change) {
 		}
 		return
 	}
-	if h.writes++; h.writes == maxWrites+1 {
-		c.addViolationf("more than %d writes for TrainJob %s", maxWrites, uid)
+
+	h.writes++
+	limit := maxWrites
+	if c.brokenProgram {
+		limit += maxWritesPerAttempt * int(h.job.Status.Restarts)
+	}
+	if h.writes == limit+1 {
+		c.addViolationf("more than %d writes for TrainJob %s", limit, uid)
 	}
 	if isManagedExternally(h.job) {
 		c.addViolationf("unexpected %s %s: the TrainJob is managed by another controller", write.verb, write.key)
@@ -276,7 +304,7 @@ func (c *checker) checkWrite(write change) {
 		}
 	case configMaps:
 		if write.key != snapshotKey(h.job.Name) {
-			return // The ConfigMap holds the CA bundle.
+			return // The ConfigMap holds the CA bundle or the saved logs.
 		}
 		if write.before == nil && len(h.snapshots) > h.removedSnapshots {
 			c.addViolationf("%s was created for a TrainJob that already has a snapshot", write.key)
@@ -302,7 +330,13 @@ func (c *checker) checkJobSetChild(write change) {
 	a := c.attempts[getOwnerUID(write.before)]
 	switch {
 	case a == nil:
-	case write.resource == jobs && write.verb == "delete" && (a.ended || a.history.everSuspended):
+	case write.resource == jobs && write.verb == "delete" && a.ended:
+		return
+	case write.resource == jobs && write.verb == "delete" && a.history.everSuspended:
+		if a.hasSucceeded() {
+			c.addViolationf("%s was deleted after its training had succeeded", write.key)
+		}
+
 		return
 	case write.resource == services && write.verb == "update" && getEffectiveLimits(a.history.job).BackoffLimit != nil:
 		c.count("Service updated")
@@ -367,6 +401,8 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 		c.checkComplete(h, after)
 	case outcome == backoffLimitExceeded && restartable:
 		c.count("backoffLimit exceeded")
+	case outcome == failedByPolicy && restartable:
+		c.count("failed by podFailurePolicy")
 	case outcome == progressDeadlineExceeded && !restartable && len(h.allAttempts) > 0:
 		c.count("progress deadline exceeded")
 		c.checkStalled(h.allAttempts[len(h.allAttempts)-1], before)
@@ -375,20 +411,38 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 			c.addViolationf("TrainJob %s is %s, but no owned JobSet finished with that reason", after.Name, outcome)
 		}
 	default:
-		if before.Spec.ActiveDeadlineSeconds == nil {
-			c.count("runPolicy deadline exceeded")
-		}
-		if deadline := getDeadline(before, wantLimits); deadline.IsZero() || time.Now().Before(deadline) {
-			c.addViolationf("TrainJob %s failed before its deadline", after.Name)
-		}
-		// With a backoffLimit, a finished JobSet does not always finish the TrainJob.
-		if js := c.getChild(jobSets, after); js != nil && (!restartable || c.attempts[js.GetUID()].isTrained()) {
-			// The condition's timestamp is rounded down to a second.
-			if terminal := terminalCondition(c.server.jobSet(js)); terminal != nil &&
-				isPastSyncWindow(terminal.LastTransitionTime.Add(time.Second)) {
-				c.addViolationf("TrainJob %s failed with DeadlineExceeded after its JobSet had finished", after.Name)
-			}
-		}
+		c.checkDeadlineExceeded(before, wantLimits)
+	}
+}
+
+// checkDeadlineExceeded checks that a TrainJob may fail with DeadlineExceeded.
+func (c *checker) checkDeadlineExceeded(job *trainer.TrainJob, limits trainer.LifecycleLimits) {
+	if job.Spec.ActiveDeadlineSeconds == nil {
+		c.count("runPolicy deadline exceeded")
+	}
+	if deadline := getDeadline(job, limits); deadline.IsZero() || time.Now().Before(deadline) {
+		c.addViolationf("TrainJob %s failed before its deadline", job.Name)
+	}
+
+	js := c.server.jobSet(c.getChild(jobSets, job))
+	if js == nil {
+		return
+	}
+
+	a := c.attempts[js.UID]
+	if a.hasSucceeded() && js.DeletionTimestamp == nil && !a.ended {
+		c.addViolationf("TrainJob %s failed with DeadlineExceeded after its training had succeeded", job.Name)
+	}
+
+	// With a backoffLimit, a finished JobSet does not always finish the TrainJob.
+	restartable := limits.BackoffLimit != nil && job.DeletionTimestamp == nil
+	if restartable && !a.isTrained() {
+		return
+	}
+
+	// The condition's timestamp is rounded down to a second.
+	if terminal := terminalCondition(js); terminal != nil && isPastSyncWindow(terminal.LastTransitionTime.Add(time.Second)) {
+		c.addViolationf("TrainJob %s failed with DeadlineExceeded after its JobSet had finished", job.Name)
 	}
 }
 
@@ -398,83 +452,4 @@ func (c *checker) getChild(resource string, job *trainer.TrainJob) *object {
 		return o
 	}
 	return nil
-}
-
-// checkJobSet checks a write to a TrainJob's JobSet.
-func (c *checker) checkJobSet(h *history, write change) {
-	before, after := c.server.jobSet(write.before), c.server.jobSet(write.after)
-	if write.verb == "delete" {
-		restarted := c.attempts[before.UID].ended && getAttemptNumber(before) <= h.job.Status.Restarts
-		stopped := isLimitExceeded(h.job) && terminalCondition(before) == nil
-		if !restarted && !stopped {
-			c.addViolationf("unexpected deletion of %s: the TrainJob has neither restarted, nor exceeded a limit while it ran", write.key)
-		}
-		return
-	}
-	template := getPodTemplate(&after.Spec)
-	if revision := template.Labels[labelRevision]; !slices.Contains(slices.Collect(maps.Values(h.snapshots)), revision) {
-		c.addViolationf("%s was built from %s, which is not in any snapshot owned by the TrainJob", write.key, revision)
-	}
-	if spec := after.Spec.ReplicatedJobs[0].Template.Spec; *spec.Parallelism != *spec.Completions {
-		c.addViolationf("%s has parallelism %d and %d completions", write.key, *spec.Parallelism, *spec.Completions)
-	}
-	if before != nil && getParallelism(before) != getParallelism(after) {
-		c.count("scaled")
-	}
-
-	switch {
-	case before == nil:
-		limits := specLimits(h.job, nil)
-		if h.removedSnapshots == 0 {
-			limits = specLimits(h.job, c.runPolicies[template.Labels[labelRevision]])
-		}
-		if isPastSyncWindow(getDeadline(h.job, limits)) {
-			c.addViolationf("%s was created after the deadline", write.key)
-		}
-		c.checkPodGroup(h, after)
-		c.checkNextAttempt(h, after)
-	case !*before.Spec.Suspend:
-		if *after.Spec.Suspend && !h.everSuspended && h.job.Status.State != trainer.TrainJobComplete {
-			c.addViolationf("%s was suspended, but its TrainJob is neither suspended nor Complete", write.key)
-		}
-		if !reflect.DeepEqual(getPodTemplate(&before.Spec), template) {
-			c.addViolationf("the pod template of %s changed while it was running", write.key)
-		}
-	case !*after.Spec.Suspend:
-		c.checkResume(h, after)
-	}
-}
-
-// checkResume checks that a JobSet may be unsuspended.
-func (c *checker) checkResume(h *history, js *jobset.JobSet) {
-	c.count("resumed")
-	if isPastSyncWindow(h.suspendedAt) {
-		c.addViolationf("JobSet %s was resumed while its TrainJob is suspended", js.Name)
-	}
-	if getParallelism(js) > getNumNodes(h.job) && isPastSyncWindow(h.scaledAt) {
-		c.addViolationf("JobSet %s was resumed with %d nodes, want at most %d", js.Name, getParallelism(js), getNumNodes(h.job))
-	}
-	for _, pod := range c.server.listLocked(pods) {
-		deletion := pod.GetDeletionTimestamp()
-		if pod.GetLabels()[jobset.JobSetUIDKey] == string(js.UID) && isPastSyncWindow(c.seenPods[pod.GetUID()]) &&
-			!isTerminal(c.server.pod(pod)) &&
-			(deletion == nil || time.Now().Before(deletion.Time)) {
-			c.addViolationf("JobSet %s was resumed while pod %s still exists", js.Name, pod.GetName())
-		}
-	}
-	// Without the snapshot that the JobSet was built from, the controller cannot recreate the PodGroup.
-	if h.removedSnapshots == 0 {
-		c.checkPodGroup(h, js)
-	}
-}
-
-// checkPodGroup checks that the TrainJob owns a PodGroup when its JobSet starts running, if the pods reference a PodGroup.
-func (c *checker) checkPodGroup(h *history, js *jobset.JobSet) {
-	if getPodTemplate(&js.Spec).Labels[labelPodGroup] == "" {
-		return
-	}
-	recentlyRemoved := !h.podGroupRemovedAt.IsZero() && !isPastSyncWindow(h.podGroupRemovedAt)
-	if c.getChild(podGroups, h.job) == nil && !recentlyRemoved && getOutcome(h.job) == "" {
-		c.addViolationf("JobSet %s is running without a PodGroup owned by its TrainJob", js.Name)
-	}
 }

@@ -26,6 +26,8 @@ type jobState struct {
 	// succeeded maps each succeeded index to its pod. failures counts the failed pods of each index.
 	succeeded map[int]*corev1.Pod
 	failures  map[int]int32
+	// crashed is true if a counted pod has exited with exitCodeCrash.
+	crashed bool
 	// training is shared by the pods that were created since the Job was last started or resumed.
 	training *training
 }
@@ -72,6 +74,8 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 	counted := state.countFinishedPods(next, owned)
 	switch {
 	case hasCondition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet):
+	case state.crashed && job.Spec.PodFailurePolicy != nil:
+		addCondition(next, batchv1.JobFailureTarget, batchv1.JobReasonPodFailurePolicy)
 	case state.exceedsBackoffLimit(next):
 		addCondition(next, batchv1.JobFailureTarget, batchv1.JobReasonBackoffLimitExceeded)
 	case state.meetsSuccessCriteria(next):
@@ -108,7 +112,7 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 	switch {
 	case finishing && terminating > 0:
 	case hasCondition(job, batchv1.JobFailureTarget):
-		addCondition(next, batchv1.JobFailed, batchv1.JobReasonBackoffLimitExceeded)
+		addCondition(next, batchv1.JobFailed, getFailureReason(job))
 	case hasCondition(job, batchv1.JobSuccessCriteriaMet):
 		addCondition(next, batchv1.JobComplete, batchv1.JobReasonCompletionsReached)
 	case finishing:
@@ -163,6 +167,7 @@ func (state *jobState) countFinishedPods(job *batchv1.Job, owned []*corev1.Pod) 
 		case pod.Status.Phase == corev1.PodFailed || deleted:
 			state.failures[getIndex(pod)]++
 			job.Status.Failed++
+			state.crashed = state.crashed || getExit(pod).ExitCode == exitCodeCrash
 		default:
 			continue
 		}
@@ -232,12 +237,17 @@ func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *batc
 		},
 		Spec: corev1.PodSpec{
 			RestartPolicy:                 corev1.RestartPolicyNever,
-			TerminationGracePeriodSeconds: new(int64(podGracePeriod.Seconds())),
+			TerminationGracePeriodSeconds: new(int64(s.gracePeriod.Seconds())),
 			Containers:                    []corev1.Container{{Name: containerName}},
 		},
 		Status: corev1.PodStatus{Phase: corev1.PodPending},
 	}
-	if t.unschedulable {
+	if s.exposesLogs {
+		pod.Spec.Containers[0].TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
+	}
+
+	lacksNode := t.lacksNode && index == int(*job.Spec.Completions)-1
+	if t.unschedulable || lacksNode {
 		setPodCondition(pod, corev1.PodCondition{
 			Type:    corev1.PodScheduled,
 			Status:  corev1.ConditionFalse,
@@ -245,11 +255,28 @@ func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *batc
 			Message: "0/1 nodes are available: 1 Insufficient cpu.",
 		})
 		s.create(actorJob, podKey(pod), pod)
+		if lacksNode {
+			stored := s.server.pod(s.server.get(podKey(pod)))
+			s.addFault(&podFault{kind: podUnscheduled, pod: stored, training: t, healthyAt: time.Now()})
+		}
+
 		return
 	}
-	pod.Spec.NodeName = "node-of-" + pod.Name
+	pod.Spec.NodeName = s.pickNode(job, index)
 	s.create(actorJob, podKey(pod), pod)
 	s.startPod(ctx, forkRand(random), podKey(pod), t)
+}
+
+// pickNode returns the node that an index has used before, unless the pod prefers another one and there is a spare.
+func (s *simulation) pickNode(job *batchv1.Job, index int) string {
+	excluded, avoided := getUnwantedNodes(&job.Spec.Template.Spec)
+	for spare := 0; ; spare++ {
+		node := fmt.Sprintf("node-%d-%d", index, spare)
+		unwanted := slices.Contains(excluded, node) || slices.Contains(avoided, node)
+		if s.fullCluster || !unwanted {
+			return node
+		}
+	}
 }
 
 func (s *simulation) recordFailedCreate(job *batchv1.Job) {

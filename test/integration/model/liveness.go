@@ -33,14 +33,16 @@ func (c *checker) checkLiveness() {
 }
 
 // checkJobsStatus checks that status.jobsStatus matches the JobSet status, and that its counts are zero once
-// the JobSet and its pods are deleted.
+// the JobSet is deleted and its pods are terminal, gone or lost.
 func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 	var got, want trainer.JobStatus
 	if len(job.Status.JobsStatus) > 0 {
 		got = job.Status.JobsStatus[0]
 		got.Name = ""
 	}
-	hasPods := slices.ContainsFunc(c.server.listLocked(pods), func(pod *object) bool { return pod.GetLabels()[jobset.JobSetNameKey] == job.Name })
+	hasPods := slices.ContainsFunc(c.server.listLocked(pods), func(pod *object) bool {
+		return pod.GetLabels()[jobset.JobSetNameKey] == job.Name && isActive(c.server.pod(pod))
+	})
 	if js != nil && len(js.Status.ReplicatedJobsStatus) > 0 {
 		s := js.Status.ReplicatedJobsStatus[0]
 		want = trainer.JobStatus{Ready: s.Ready, Active: s.Active, Suspended: s.Suspended, Succeeded: s.Succeeded, Failed: s.Failed}
@@ -102,6 +104,8 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	switch {
 	case js != nil && terminalCondition(js) != nil:
 		c.addViolationf("TrainJob %s is still %s after its JobSet finished", job.Name, status.State)
+	case js != nil && c.attempts[js.UID].hasSucceeded():
+		c.addViolationf("TrainJob %s is still %s after its training succeeded", job.Name, status.State)
 	case *job.Spec.Suspend:
 		if status.State != trainer.TrainJobSuspended || (js != nil && !*js.Spec.Suspend) {
 			c.addViolationf("suspended TrainJob %s is %s/%s, or its JobSet is running", job.Name, status.State, status.Reason)
@@ -143,8 +147,14 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 			c.addViolationf("the Service of TrainJob %s still selects a lost pod of an earlier attempt", job.Name)
 		}
 	}
+
+	interrupted := slices.ContainsFunc(a.interruptions, c.isObservable)
+	if interrupted && !c.elastic && status.State == trainer.TrainJobRunning {
+		c.addViolationf("TrainJob %s is Running, although a disruption has stopped one of its pods", job.Name)
+	}
+
 	switch blocker := ptr.Deref(status.BlockedBy, trainer.Blocker{}).Kind; {
-	case a.ended || (restartable && a.failing):
+	case a.ended, restartable && a.failing:
 		c.addViolationf("the failed attempt of TrainJob %s was not replaced", job.Name)
 		return
 	case len(a.interruptions) > 0 && !restartable && status.Reason == trainer.ReasonPodInterrupted:
@@ -155,7 +165,7 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	case a.failing && blocker != trainer.BlockerKindPod:
 		c.addViolationf("TrainJob %s has blocker %q while its Job waits for a lost pod", job.Name, blocker)
 		return
-	case slices.ContainsFunc(a.interruptions, c.isObservable) && (restartable || blocker != trainer.BlockerKindPod):
+	case interrupted && restartable, interrupted && blocker != trainer.BlockerKindPod:
 		c.addViolationf("TrainJob %s was neither restarted nor reported as blocked after its training was interrupted", job.Name)
 		return
 	case len(a.interruptions) > 0:

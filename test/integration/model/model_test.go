@@ -20,7 +20,10 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-var numSeeds = flag.Uint64("seeds", harness.ShortOrLong[uint64](14, 20_000), "number of consecutive seeds that TestInvariants runs")
+var (
+	numSeeds  = flag.Uint64("seeds", harness.ShortOrLong[uint64](16, 20_000), "number of consecutive seeds that TestInvariants runs")
+	keepGoing = flag.Bool("keep-going", false, "continue with the next seed after a violation")
+)
 
 func TestMain(m *testing.M) {
 	klog.SetLogger(klog.Logger{})
@@ -48,7 +51,10 @@ var requiredCases = []string{
 	"watch delayed", "watch disconnected", "watch expired", "resumed", "scaled", "scaling denied", "PodGroup deleted", "TTL expired",
 	"runPolicy deadline exceeded", "runtime, snapshot and JobSet deleted",
 	"steady state: Pending", "steady state: Running",
-	podCrashed, podRejected, podEvicted, podDeleted, nodeShutDown, nodeLost, "succeeded pod is evicted",
+	"succeeded pod is evicted", "error excused", "node avoided", "failed by podFailurePolicy",
+	"suspected: PodLost", "suspected: PodNotStarted", "restarted without waiting for the grace period",
+	"correct program excused: Disruption", "correct program excused: SuspectedDisruption", "correct program excused: NodeFault",
+	"broken program failed: slowPods=true workerHook=true", "broken program failed: slowPods=true workerHook=false",
 	"stopped: " + podStoppedReporting, "stopped: " + podUnready, "restarted by JobSet", "progress deadline exceeded",
 	"attempt ended: Disruption", "attempt ended: NodeFault", "attempt ended: Error", "attempt ended: Stall",
 	"backoffLimit exceeded", "complete with backoffLimit", "restarted despite a lost pod", "node excluded", "Service updated",
@@ -66,7 +72,7 @@ func TestInvariants(t *testing.T) {
 		for what, n := range runSeed(t, seed).counts {
 			counts[what] += n
 		}
-		if t.Failed() {
+		if t.Failed() && !*keepGoing {
 			return
 		}
 	}
@@ -74,10 +80,10 @@ func TestInvariants(t *testing.T) {
 
 	var required []string
 	if runs >= 10 {
-		required = append(required, "controller write", "crash", "attempt ended: Disruption")
+		required = append(required, "controller write", "crash", "crowded run", "attempt ended: Disruption")
 	}
 	if runs >= 2000 {
-		required = slices.Concat(required, requestFaults, requiredCases)
+		required = slices.Concat(required, requestFaults, crashes, nodeFaults, disruptions, suspectedDisruptions, requiredCases)
 	}
 	for _, what := range required {
 		if counts[what] == 0 {

@@ -232,6 +232,8 @@ func (n *network) serve(request *http.Request, k key, subresource string, body [
 		}
 		if result = server.get(k); result == nil {
 			err = apierrors.NewNotFound(k.groupResource(), k.name)
+		} else if subresource == "log" {
+			return respondLog(server.pod(result))
 		}
 	case http.MethodPost:
 		result, err = server.create(actor, k, sent)
@@ -288,6 +290,14 @@ func matcherForRequest(request *http.Request) func(*object) bool {
 
 func respond(code int, body any) *http.Response {
 	return newResponse(code, io.NopCloser(bytes.NewReader(toJSON(body))))
+}
+
+// respondLog returns a log that ends with the container's exception, if it had one.
+func respondLog(pod *corev1.Pod) *http.Response {
+	message := getExit(pod).Message
+	lastLine := message[strings.LastIndexByte(message, '\n')+1:]
+
+	return newResponse(http.StatusOK, io.NopCloser(strings.NewReader("step 1\n"+lastLine)))
 }
 
 func respondError(err error) *http.Response {

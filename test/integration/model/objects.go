@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -47,6 +48,89 @@ func isTerminal(pod *corev1.Pod) bool {
 
 func isReady(pod *corev1.Pod) bool {
 	return hasPodCondition(pod, corev1.PodReady, corev1.ConditionTrue)
+}
+
+// getNodeNotReadyTime returns when the node controller marked a pod. Unlike the kubelet, it gives no reason.
+func getNodeNotReadyTime(pod *corev1.Pod) (at time.Time, marked bool) {
+	for _, c := range pod.Status.Conditions {
+		if c.Type == corev1.PodReady && c.Status == corev1.ConditionFalse && c.Reason == "" {
+			return c.LastTransitionTime.Time, true
+		}
+	}
+
+	return time.Time{}, false
+}
+
+// isLost reports whether the controller may stop waiting for a pod that is being deleted.
+func isLost(pod *corev1.Pod) bool {
+	if pod.DeletionTimestamp == nil || isTerminal(pod) {
+		return false
+	}
+	if at, marked := getNodeNotReadyTime(pod); marked && time.Since(at) >= nodeLostAfter {
+		return true
+	}
+
+	return time.Since(pod.DeletionTimestamp.Time) >= lostAfter
+}
+
+func isActive(pod *corev1.Pod) bool { return !isTerminal(pod) && !isLost(pod) }
+
+// getExit returns how a pod's container has exited, or the zero value.
+func getExit(pod *corev1.Pod) corev1.ContainerStateTerminated {
+	if len(pod.Status.ContainerStatuses) == 0 {
+		return corev1.ContainerStateTerminated{}
+	}
+
+	return ptr.Deref(pod.Status.ContainerStatuses[0].State.Terminated, corev1.ContainerStateTerminated{})
+}
+
+// getUnwantedNodes returns the nodes that the first required and the first preferred node affinity term of a pod rule out.
+func getUnwantedNodes(pod *corev1.PodSpec) (excluded, avoided []string) {
+	if pod.Affinity == nil || pod.Affinity.NodeAffinity == nil {
+		return nil, nil
+	}
+
+	ruledOutBy := func(term corev1.NodeSelectorTerm) (nodes []string) {
+		for _, field := range term.MatchFields {
+			if field.Key == metav1.ObjectNameField && field.Operator == corev1.NodeSelectorOpNotIn {
+				nodes = append(nodes, field.Values...)
+			}
+		}
+
+		return nodes
+	}
+	if required := pod.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution; required != nil {
+		excluded = ruledOutBy(required.NodeSelectorTerms[0])
+	}
+	if preferred := pod.Affinity.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution; len(preferred) > 0 {
+		avoided = ruledOutBy(preferred[0].Preference)
+	}
+
+	return excluded, avoided
+}
+
+// getRecordedNodes returns the excluded and the avoided nodes in a TrainJob's status.
+func getRecordedNodes(job *trainer.TrainJob) (excluded, avoided []string) {
+	recovery := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
+	for _, node := range recovery.ExcludedNodes {
+		excluded = append(excluded, node.Name)
+	}
+	for _, node := range recovery.AvoidedNodes {
+		avoided = append(avoided, node.Name)
+	}
+
+	return excluded, avoided
+}
+
+// getFailureReason returns the reason of a Job's FailureTarget condition, or "".
+func getFailureReason(job *batchv1.Job) string {
+	for _, c := range job.Status.Conditions {
+		if c.Type == batchv1.JobFailureTarget {
+			return c.Reason
+		}
+	}
+
+	return ""
 }
 
 func hasPodCondition(pod *corev1.Pod, conditionType corev1.PodConditionType, status corev1.ConditionStatus) bool {
@@ -111,13 +195,14 @@ func getEffectiveLimits(job *trainer.TrainJob) trainer.LifecycleLimits {
 // Outcomes of a TrainJob that exceeded a limit.
 const (
 	backoffLimitExceeded     = "Failed/" + trainer.ReasonBackoffLimitExceeded
+	failedByPolicy           = "Failed/" + trainer.ReasonPodFailurePolicy
 	deadlineExceeded         = "Failed/" + trainer.ReasonDeadlineExceeded
 	progressDeadlineExceeded = "Failed/" + trainer.ReasonProgressDeadlineExceeded
 )
 
-// isLimitExceeded reports whether the controller has failed a TrainJob because of a deadline or its backoffLimit.
+// isLimitExceeded reports whether the controller has failed a TrainJob because of a deadline or a counted failure.
 func isLimitExceeded(job *trainer.TrainJob) bool {
-	return slices.Contains([]string{backoffLimitExceeded, deadlineExceeded, progressDeadlineExceeded}, getOutcome(job))
+	return slices.Contains([]string{backoffLimitExceeded, failedByPolicy, deadlineExceeded, progressDeadlineExceeded}, getOutcome(job))
 }
 
 // getOutcome returns the type and reason of a TrainJob's terminal condition, or "" if it has none.

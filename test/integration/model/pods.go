@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -14,8 +15,8 @@ import (
 const (
 	// containerName is the name of each pod's only container.
 	containerName = "node"
-	// peerError is the error of a rank that has lost its connection to another rank.
-	peerError = "RuntimeError: Connection closed by peer"
+	// exitCodeCrash is the exit code after an exception in the training code.
+	exitCodeCrash = 42
 	// podFaultPeriod is the period during which pods crash or are disrupted. It is longer than faultPeriod, because the
 	// controller may not start a TrainJob until its own faults have stopped.
 	podFaultPeriod = time.Minute
@@ -23,26 +24,24 @@ const (
 	never = 24 * time.Hour
 )
 
-// Types of injected pod faults.
+// Exceptions of the training code.
 const (
-	podCrashed          = "pod crashes"
-	podStoppedReporting = "pod stops reporting"
-	podUnready          = "pod becomes unready"
-	podRejected         = "kubelet rejects pod"
-	podEvicted          = "pod is evicted"
-	podDeleted          = "pod is deleted"
-	nodeShutDown        = "node shuts down"
-	nodeLost            = "node is lost"
+	programError      = "ValueError: injected"
+	hardwareError     = "RuntimeError: CUDA error: uncorrectable ECC error encountered"
+	peerError         = "RuntimeError: Connection closed by peer"
+	obscurePeerError  = "RuntimeError: NCCL error: unhandled system error"
+	rendezvousTimeout = "torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined."
 )
-
-// disruptions lists the faults that must not count toward backoffLimit.
-var disruptions = []string{podEvicted, podDeleted, nodeShutDown, nodeLost}
 
 // training is one run of the training code. It begins when a Job is started or resumed.
 type training struct {
 	attempt *attempt
 	// unschedulable is true if no node has capacity for the pods.
 	unschedulable bool
+	// lacksNode is true if the last index finds no node, so that the other ranks time out.
+	lacksNode bool
+	// brokenIndex is the index in which a broken program raises its exception.
+	brokenIndex int
 	// fragile is true if the other ranks exit with an error when one rank is gone. Otherwise they wait for its replacement.
 	fragile bool
 	// finishAt is the elapsed time at which the ranks exit with code 0.
@@ -54,13 +53,24 @@ type training struct {
 // newTraining decides how the pods of a Job that has been started or resumed behave.
 func (s *simulation) newTraining(random *rand.Rand, job *batchv1.Job) *training {
 	t := &training{
-		attempt:       s.checker.onJobStarted(job),
+		brokenIndex:   random.IntN(int(*job.Spec.Completions)),
 		unschedulable: s.inFaultPeriod() && oneIn(random, 8),
 		fragile:       !s.elastic && oneIn(random, 2),
 		finishAt:      s.elapsed() + randomDuration(random, 30*time.Second),
 	}
+	s.checker.onJobStarted(job, t)
+
+	if s.fullCluster {
+		excluded, _ := getUnwantedNodes(&job.Spec.Template.Spec)
+		t.unschedulable = t.unschedulable || len(excluded) > 0
+
+		needsPeers := !s.elastic && *job.Spec.Completions > 1
+		t.lacksNode = needsPeers && t.attempt.number > 1 && s.elapsed() < trainingFaultPeriod && oneIn(random, 2)
+	}
+
 	// With progress reporting, most TrainJobs keep running so that they can stall.
-	if oneIn(random, 3) || (s.reporting && !oneIn(random, 10)) {
+	canStall := s.reporting && !oneIn(random, 10)
+	if canStall || s.brokenProgram || oneIn(random, 3) {
 		t.finishAt = never
 	}
 	return t
@@ -127,6 +137,11 @@ func (r *rank) pickFault() (kind string, at time.Duration) {
 			return kind, at
 		}
 	}
+
+	if r.brokenProgram && getIndex(r.pod) == r.training.brokenIndex {
+		return podCrashed, r.elapsed() + randomDuration(r.random, 8*time.Second)
+	}
+
 	return "", never
 }
 
@@ -142,6 +157,11 @@ func (r *rank) run(ctx context.Context) {
 	}
 	r.updateStatus(setRunning)
 	if r.scripted {
+		return
+	}
+
+	if r.training.lacksNode {
+		r.awaitRendezvous(ctx)
 		return
 	}
 
@@ -161,7 +181,7 @@ func (r *rank) run(ctx context.Context) {
 			}
 			faultAt = never
 		case now >= peerGoneAt:
-			r.exit(ctx, 1, peerError)
+			r.raisePeerError(ctx)
 			return
 		case now >= finishAt:
 			r.exit(ctx, 0, "")
@@ -180,9 +200,51 @@ func (r *rank) run(ctx context.Context) {
 	}
 }
 
+// awaitRendezvous runs a pod whose peer never starts.
+func (r *rank) awaitRendezvous(ctx context.Context) {
+	timeout := time.After(5*time.Second + randomDuration(r.random, 10*time.Second))
+	for !r.isDeleted() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.wake:
+			sleep(ctx, randomDuration(r.random, 100*time.Millisecond))
+		case <-timeout:
+			r.exit(ctx, 1, rendezvousTimeout) // The hook reports nothing, because no worker has started.
+			return
+		}
+	}
+
+	r.terminate(ctx)
+}
+
+// describeException returns the termination message for an exception. kind is how the worker hook classifies it.
+func (r *rank) describeException(kind, exception string) string {
+	if !r.workerHook {
+		return exception
+	}
+
+	header := toJSON(map[string]any{"kind": kind, "rank": getIndex(r.pod), "time": time.Now().Unix()})
+
+	return fmt.Sprintf("trainjob-hook/v1 %s\n%s", header, exception)
+}
+
+// raisePeerError exits because another rank is gone.
+func (r *rank) raisePeerError(ctx context.Context) {
+	if !r.obscurePeerErrors {
+		r.exit(ctx, 1, r.describeException("PeerError", peerError))
+		return
+	}
+
+	r.server.mu.Lock()
+	r.training.attempt.history.misleadingPods.Insert(r.pod.Name)
+	r.server.mu.Unlock()
+	r.exit(ctx, 1, r.describeException("Exception", obscurePeerError))
+}
+
 // injectFault injects a fault into a running pod. It returns false if it has also simulated the rest of the pod's life.
 func (r *rank) injectFault(ctx context.Context, kind string, reporter *reporter) (running bool) {
-	if kind == podStoppedReporting || kind == podUnready {
+	if slices.Contains(hangs, kind) {
 		r.hang(ctx, kind, reporter)
 		return true
 	}
@@ -196,7 +258,16 @@ func (r *rank) injectFault(ctx context.Context, kind string, reporter *reporter)
 		return true
 	case podCrashed:
 		r.leave()
-		r.exit(ctx, 1, "ValueError: injected")
+		r.exit(ctx, exitCodeCrash, r.describeException("Exception", programError))
+	case gpuFailed:
+		r.leave()
+		r.exit(ctx, 1, r.describeException("Exception", hardwareError))
+	case podOOMKilled:
+		r.leave()
+		r.updateStatus(func(pod *corev1.Pod) {
+			setTerminated(pod, 137, "", metav1.Now())
+			pod.Status.ContainerStatuses[0].State.Terminated.Reason = "OOMKilled"
+		})
 	case nodeShutDown:
 		r.shutDown(ctx)
 	case nodeLost:
@@ -208,9 +279,7 @@ func (r *rank) injectFault(ctx context.Context, kind string, reporter *reporter)
 
 // recordFault records a fault in a pod that was last known to be healthy at the given time.
 func (r *rank) recordFault(kind string, healthyAt time.Time) {
-	r.count(kind)
-	r.tracef("%s: %s", kind, r.key)
-	r.checker.onFault(r.training.attempt, &podFault{kind: kind, pod: r.pod, at: time.Now(), healthyAt: healthyAt})
+	r.addFault(&podFault{kind: kind, pod: r.pod, training: r.training, healthyAt: healthyAt})
 }
 
 // leave disconnects the rank from the other ranks.
@@ -235,15 +304,19 @@ func (r *rank) exitCodeOnSIGTERM() int32 {
 
 // terminate stops the container of a deleted pod.
 func (r *rank) terminate(ctx context.Context) {
-	delay, code := randomDuration(r.random, pick(r.random, time.Second, podGracePeriod/2)), r.exitCodeOnSIGTERM()
+	delay, code := randomDuration(r.random, pick(r.random, time.Second, r.gracePeriod/2)), r.exitCodeOnSIGTERM()
 	switch {
 	case r.elapsed() < trainingFaultPeriod && oneIn(r.random, 8):
 		r.recordFault(nodeLost, time.Now())
 		r.loseNode(ctx)
 		return
+	case r.slowPods:
+		r.recordFault(podOverdue, time.Now())
+		delay = r.gracePeriod + lostAfter + randomDuration(r.random, 45*time.Second)
+		code = 137
 	case oneIn(r.random, 8):
 		// The kubelet kills the container when the grace period expires, and reports this a few seconds later.
-		delay, code = podGracePeriod+randomDuration(r.random, 3*time.Second), 137
+		delay, code = r.gracePeriod+randomDuration(r.random, 3*time.Second), 137
 	}
 	if sleep(ctx, delay) {
 		if r.checker.hasFault(r.pod) {

@@ -33,6 +33,7 @@ type script struct {
 func runScript(t *testing.T, settings settings, want result, events func(*script)) {
 	t.Helper()
 	settings.scripted = true
+	settings.gracePeriod = defaultGracePeriod
 
 	first := harness.Seed(t)
 	for i := range harness.ShortOrLong[uint64](1, 20) {

@@ -47,9 +47,6 @@ var kinds = map[string]metav1.TypeMeta{
 	services:        {APIVersion: "v1", Kind: "Service"},
 }
 
-// podGracePeriod is the termination grace period of every pod.
-const podGracePeriod = 10 * time.Second
-
 // object is an API object. Stored objects are immutable.
 type object = unstructured.Unstructured
 
@@ -334,7 +331,7 @@ func (s *server) delete(actor string, k key, options metav1.DeleteOptions) error
 	grace := int64(0)
 	if k.resource == pods && options.GracePeriodSeconds == nil {
 		if pod := s.pod(before); pod.Spec.NodeName != "" && !isTerminal(pod) {
-			grace = int64(podGracePeriod.Seconds())
+			grace = *pod.Spec.TerminationGracePeriodSeconds
 		}
 	}
 	endsGracePeriod := options.GracePeriodSeconds != nil && ptr.Deref(before.GetDeletionGracePeriodSeconds(), 0) > 0

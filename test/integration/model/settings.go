@@ -1,6 +1,13 @@
 package model
 
-import "math/rand/v2"
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// defaultGracePeriod is the termination grace period of the pods in most runs.
+const defaultGracePeriod = 10 * time.Second
 
 // settings describe the runtime, the training code and the faults of one simulation.
 type settings struct {
@@ -16,6 +23,22 @@ type settings struct {
 	// podRetries is how often a Job replaces a failed pod. replacesFailedPods is true if its podReplacementPolicy is Failed.
 	podRetries         int32
 	replacesFailedPods bool
+	// failsJob is true if the Job has a podFailurePolicy with a FailJob rule, which the exit code of a crash matches.
+	failsJob bool
+	// gracePeriod is the termination grace period of every pod.
+	gracePeriod time.Duration
+	// slowPods is true if deleted pods terminate only after they are considered lost, although their nodes are healthy.
+	slowPods bool
+	// fullCluster is true if there is no spare node. After a restart, a pod may have no node at all.
+	fullCluster bool
+	// brokenProgram is true if the training code raises an exception in every attempt.
+	brokenProgram bool
+	// workerHook is true if the worker hook reports the exceptions.
+	workerHook bool
+	// obscurePeerErrors is true if the error of a rank that has lost a peer is not recognizable as such.
+	obscurePeerErrors bool
+	// exposesLogs is true if the containers permit the controller to save their logs.
+	exposesLogs bool
 	// handlesSIGTERM is true if the training code exits with code 0 when it is stopped.
 	handlesSIGTERM bool
 	// podFaults lists the faults that are injected into pods during podFaultPeriod.
@@ -35,7 +58,7 @@ type settings struct {
 
 func randomSettings(random *rand.Rand, seed uint64) settings {
 	s := settings{
-		crowded:            seed%16 == 0,
+		crowded:            seed%8 == 0,
 		elastic:            oneIn(random, 2),
 		restartedBy:        pick(random, actorController, actorController, actorController, actorJobSet, ""),
 		podRetries:         pick[int32](random, 0, 0, 1),
@@ -45,6 +68,19 @@ func randomSettings(random *rand.Rand, seed uint64) settings {
 		scalingDenied:      oneIn(random, 4),
 		statusOutage:       oneIn(random, 8),
 		reporting:          oneIn(random, 4),
+		gracePeriod:        defaultGracePeriod,
+		slowPods:           oneIn(random, 5),
+		fullCluster:        oneIn(random, 3),
+		workerHook:         oneIn(random, 2),
+		obscurePeerErrors:  oneIn(random, 3),
+		exposesLogs:        oneIn(random, 2),
+	}
+	s.failsJob = s.replacesFailedPods && oneIn(random, 3)
+
+	// These settings prolong a run, which is expensive with progress reports or many TrainJobs.
+	if !s.reporting && !s.crowded {
+		s.brokenProgram = oneIn(random, 8)
+		s.gracePeriod = pick(random, defaultGracePeriod, defaultGracePeriod, time.Minute)
 	}
 
 	// A run has few types of faults, because the invariants are strictest for attempts that have only one type.
@@ -54,7 +90,7 @@ func randomSettings(random *rand.Rand, seed uint64) settings {
 	}
 	if hasPodFaults {
 		for range 1 + random.IntN(2) {
-			s.podFaults = append(s.podFaults, pick(random, append([]string{podCrashed, podCrashed, podRejected}, disruptions...)...))
+			s.podFaults = append(s.podFaults, pick(random, slices.Concat(crashes, nodeFaults, disruptions)...))
 		}
 	}
 

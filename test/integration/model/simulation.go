@@ -22,13 +22,13 @@ const (
 
 	// faultPeriod is the period during which user actions, request failures, watch delays and controller crashes occur.
 	faultPeriod = 40 * time.Second
-	// recoveryPeriod follows faultPeriod. It is longer than the longest timer, which is exclusionTimeout.
-	recoveryPeriod = 13 * time.Minute
+	// recoveryPeriod follows the last fault. It covers a restart and the longest timer, which is exclusionTimeout.
+	recoveryPeriod = 15 * time.Minute
 	// idlePeriod is how long the controller must stay idle after recoveryPeriod. It exceeds the maximum backoff.
 	idlePeriod = time.Minute
 
 	// maxTraceLines keeps the trace readable if a controller hot-loops.
-	maxTraceLines = 500
+	maxTraceLines = 2000
 )
 
 // Names of the API server's clients.
@@ -104,6 +104,9 @@ func simulate(ctx context.Context, seed uint64) *simulation {
 	random := rand.New(rand.NewPCG(seed, 0))
 	s, ctx := newSimulation(ctx, randomSettings(random, seed))
 	defer s.stop()
+	if s.crowded {
+		s.count("crowded run")
+	}
 
 	s.applyRuntime(random)
 	users := s.newUserActors(random)
@@ -125,10 +128,12 @@ func (s *simulation) startActors(ctx context.Context, random *rand.Rand, actors 
 
 // checkSteadyState waits for the cluster to recover from the faults, and checks the liveness invariants.
 func (s *simulation) checkSteadyState() {
+	period := recoveryPeriod
 	if s.reporting {
-		time.Sleep(reportingRecoveryPeriod)
-	} else {
-		time.Sleep(recoveryPeriod)
+		period = reportingRecoveryPeriod
+	}
+	for remaining := period; remaining > 0; remaining = s.checker.untilFaultFreeFor(period) {
+		time.Sleep(remaining)
 	}
 
 	s.checker.checkLiveness()

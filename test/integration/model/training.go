@@ -30,7 +30,7 @@ const (
 	trainingFaultPeriod = 110 * time.Second
 	// reportingRecoveryPeriod replaces recoveryPeriod if pods report progress, because every report takes CPU time. It
 	// includes the time needed to stop and restart a TrainJob.
-	reportingRecoveryPeriod = 5*time.Minute + 20*time.Second
+	reportingRecoveryPeriod = 4*time.Minute + 30*time.Second
 
 	// stallDetectionTimeout is the maximum time allowed to stop a stalled TrainJob after its progress deadline.
 	stallDetectionTimeout = time.Minute
@@ -226,7 +226,7 @@ func (c *checker) checkNoFalsePositive(h *history, job *trainer.TrainJob) {
 		// of the JobSet. checkEnd verifies that this does not end the attempt.
 	case len(h.faultyPods) == 0:
 		c.addViolationf("healthy TrainJob %s has lastFailure %s", job.Name, toJSON(f))
-	case f.Reason == trainer.FailureError && f.Pod != "" && !slices.Contains(h.faultyPods, f.Pod):
+	case f.Reason == trainer.FailureError && f.Pod != "" && !slices.Contains(h.faultyPods, f.Pod) && !h.misleadingPods.Has(f.Pod):
 		c.addViolationf("TrainJob %s reports healthy pod %s in status.lastFailure", job.Name, f.Pod)
 	}
 }

@@ -45,6 +45,15 @@ func (s *simulation) applyRuntime(random *rand.Rand) {
 	if s.replacesFailedPods {
 		job.PodReplacementPolicy = new(batchv1.Failed)
 	}
+	if s.failsJob {
+		job.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: []batchv1.PodFailurePolicyRule{{
+			Action: batchv1.PodFailurePolicyActionFailJob,
+			OnExitCodes: &batchv1.PodFailurePolicyOnExitCodesRequirement{
+				Operator: batchv1.PodFailurePolicyOnExitCodesOpIn,
+				Values:   []int32{exitCodeCrash},
+			},
+		}}}
+	}
 	if s.restartedBy == actorJobSet {
 		spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 2}
 	}

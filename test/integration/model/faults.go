@@ -1,0 +1,143 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+)
+
+// Types of injected pod faults.
+const (
+	podCrashed          = "pod crashes"
+	podOOMKilled        = "pod runs out of memory"
+	podStoppedReporting = "pod stops reporting"
+	podUnready          = "pod becomes unready"
+	podRejected         = "kubelet rejects pod"
+	gpuFailed           = "GPU fails"
+	podEvicted          = "pod is evicted"
+	podDeleted          = "pod is deleted"
+	nodeShutDown        = "node shuts down"
+	nodeLost            = "node is lost"
+	podOverdue          = "pod is slow to terminate"
+	podUnscheduled      = "pod finds no node"
+)
+
+// Every type of fault is in one of these classes. Only crashes and hangs are errors of the training code.
+var (
+	crashes              = []string{podCrashed, podOOMKilled}
+	hangs                = []string{podStoppedReporting, podUnready}
+	nodeFaults           = []string{podRejected, gpuFailed}
+	disruptions          = []string{podEvicted, podDeleted, nodeShutDown, nodeLost}
+	suspectedDisruptions = []string{podOverdue, podUnscheduled}
+)
+
+// podFault describes a fault that was injected into a pod.
+type podFault struct {
+	kind     string
+	pod      *corev1.Pod
+	training *training
+	at       time.Time
+	// healthyAt is when the pod was last known to be healthy.
+	healthyAt time.Time
+	// visibleAt is when the stored pod first showed a disruption, or zero.
+	visibleAt time.Time
+	// seenAt is when the current controller process received such a version, or zero.
+	seenAt time.Time
+	// replaced is true once a later pod with the same index has become ready. The fault then explains no further failures.
+	replaced bool
+}
+
+func (f *podFault) is(kinds ...string) bool { return slices.Contains(kinds, f.kind) }
+
+func (f *podFault) isDisruption() bool { return f.is(disruptions...) }
+
+func (f *podFault) isNodeDown() bool { return f.is(nodeShutDown, nodeLost) }
+
+func (f *podFault) isCodeError() bool { return f.is(crashes...) || f.is(hangs...) }
+
+// stopsPod reports whether the fault ends a pod that should be running.
+func (f *podFault) stopsPod() bool { return !f.is(hangs...) && !f.is(suspectedDisruptions...) }
+
+// showsDisruption reports whether a version of a pod is sufficient to recognize the fault.
+func (f *podFault) showsDisruption(pod *corev1.Pod) bool {
+	switch f.kind {
+	case podDeleted:
+		// The end of the grace period resets deletionTimestamp, after which the deletion looks like cleanup.
+		return ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0
+	case podUnscheduled:
+		// Only the deletion by the failing Job shows that the pod never got a node.
+		return pod.DeletionTimestamp != nil && !isTerminal(pod)
+	}
+
+	stopped := pod.DeletionTimestamp != nil || isTerminal(pod)
+	_, nodeNotReady := getNodeNotReadyTime(pod)
+	marked := nodeNotReady || hasPodCondition(pod, corev1.DisruptionTarget, corev1.ConditionTrue)
+
+	return stopped && marked
+}
+
+// addFault records a fault that begins now.
+func (s *simulation) addFault(fault *podFault) {
+	s.count(fault.kind)
+	s.tracef("%s: %s", fault.kind, podKey(fault.pod))
+	fault.at = time.Now()
+	s.checker.onFault(fault)
+}
+
+func (c *checker) onFault(fault *podFault) {
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
+
+	a := fault.training.attempt
+	a.faults = append(a.faults, fault)
+	a.history.faultyPods = append(a.history.faultyPods, fault.pod.Name)
+	c.lastFaultAt = fault.at
+	if c.faults[fault.pod.UID] == nil {
+		c.faults[fault.pod.UID] = fault
+	}
+}
+
+// recordPod updates the faults of an attempt after a write to one of its pods.
+func (c *checker) recordPod(a *attempt, pod *corev1.Pod) {
+	for _, f := range a.faults {
+		switch {
+		case f.pod.UID != pod.UID:
+			if getIndex(f.pod) == getIndex(pod) && isReady(pod) && pod.DeletionTimestamp == nil {
+				f.replaced = true
+			}
+		case f.visibleAt.IsZero() && f.showsDisruption(pod):
+			f.visibleAt = time.Now()
+		}
+	}
+}
+
+func (c *checker) hasFault(pod *corev1.Pod) bool {
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
+
+	return c.faults[pod.UID] != nil
+}
+
+// isObservable reports whether a decision must take a disruption into account: the current controller process has received
+// it from a watch, or a live read would return it.
+func (c *checker) isObservable(f *podFault) bool {
+	pod := c.server.pod(c.server.objects[podKey(f.pod)])
+	stored := pod != nil && f.showsDisruption(pod) && isPastSyncWindow(f.visibleAt)
+
+	return stored || isPastSyncWindow(f.seenAt)
+}
+
+// untilFaultFreeFor returns the time until no pod has had a fault for the given period. It returns zero after a violation,
+// because a broken program may then be restarted forever.
+func (c *checker) untilFaultFreeFor(period time.Duration) time.Duration {
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
+
+	if len(c.violations) > 0 {
+		return 0
+	}
+
+	return time.Until(c.lastFaultAt.Add(period))
+}
