@@ -6,7 +6,11 @@
 // are checked once the faults have stopped and the cluster has reached a steady state.
 //
 // Pods crash, are evicted or deleted, and lose their nodes (pods.go). The model records what really happened to each
-// attempt, and compares the controller's restarts with that record (attempts.go).
+// attempt, and compares the controller's restarts with that record: whether the attempt has ended (attempts.go), its root
+// cause (causes.go), what follows from that cause (restarts.go), and its entry in the status (records.go). In particular:
+//   - Once real disruptions stop, a program that always raises an exception fails after a bounded number of attempts, however
+//     slowly its pods terminate.
+//   - A correct program never fails through an observed cause that does not count toward backoffLimit.
 //
 // In some runs, pods report to the real progress server and then hang or crash, and reports are lost
 // for longer than the progress deadline. See training.go for the implementation and the related invariants.
@@ -18,5 +22,6 @@
 //
 // Every request, watch event and user action happens at a distinct virtual time that depends only on
 // the seed. Goroutines that run at the same virtual time are ordered by the Go scheduler, so reproducing
-// a failure from its seed may require a second attempt.
+// a failure from its seed may require a second attempt. Any change also shifts the events of a seed, so turn the events
+// of a failure into a script in scenarios_test.go.
 package model

@@ -26,7 +26,7 @@ func TestInterruptionSeenBeforeCachesSync(t *testing.T) {
 				s.startTrainJob(1)
 				s.crashController()
 				pod := s.pod(0)
-				s.disrupt(pod, podDeleted)
+				s.inject(pod, podDeleted)
 
 				resume := s.stallWatch(slowest)
 				s.startController()
@@ -46,7 +46,7 @@ func TestInterruptionSeenBeforeOwnerIsCached(t *testing.T) {
 				s.startTrainJob(1)
 
 				pod := s.pod(0)
-				s.disrupt(pod, podEvicted)
+				s.inject(pod, podEvicted)
 				s.exit(pod, 0)
 				resume()
 			})
@@ -124,7 +124,7 @@ func TestInterruptedJobWaitsForLostPod(t *testing.T) {
 	runScript(t, settings{elastic: true, handlesSIGTERM: true}, want, func(s *script) {
 		s.startTrainJob(2)
 		peer := s.pod(1)
-		s.disrupt(s.pod(0), nodeShutDown)
+		s.inject(s.pod(0), nodeShutDown)
 		s.loseNode(peer)
 	})
 }
@@ -137,7 +137,7 @@ func TestUnobservedInterruptionBeforeResume(t *testing.T) {
 
 		host := s.pod(0)
 		peer := s.pod(1)
-		s.disrupt(host, podDeleted)
+		s.inject(host, podDeleted)
 		s.exit(host, 0)
 		s.loseNode(peer)
 

@@ -128,8 +128,8 @@ func (s *script) pod(index int) *rank {
 	return nil
 }
 
-// disrupt evicts or deletes a pod, or shuts down its node.
-func (s *script) disrupt(pod *rank, kind string) {
+// inject injects a fault into a pod. The container of an evicted or deleted pod keeps running.
+func (s *script) inject(pod *rank, kind string) {
 	pod.injectFault(s.ctx, kind, pod.newReporter())
 	s.settle()
 }
