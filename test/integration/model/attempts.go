@@ -146,6 +146,7 @@ func (c *checker) checkEnd(a *attempt, job *trainer.TrainJob) {
 	rendezvousFailed := c.elastic && slices.ContainsFunc(a.faults, func(f *podFault) bool {
 		return getIndex(f.pod) == 0 && f.stopsPod()
 	})
+
 	// A Job does not replace a pod that exits with code 0 when it is disrupted, so elastic training can run out of pods.
 	lostRanks := c.elastic && a.disruptedPodSucceeded
 	excludesNodes := job.Status.Recovery != nil && len(job.Status.Recovery.ExcludedNodes) > 0
@@ -167,6 +168,7 @@ func (c *checker) checkComplete(h *history, job *trainer.TrainJob) {
 		}
 		return
 	}
+
 	switch a := h.attempts[job.Status.Restarts+1]; {
 	case a == nil || a.succeededAt.IsZero():
 		c.addViolationf("TrainJob %s is Complete, but no owned JobSet has succeeded in the current attempt", job.Name)

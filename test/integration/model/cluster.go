@@ -48,6 +48,7 @@ func (s *simulation) admit(k key, before, after *object) error {
 		getParallelism(s.server.jobSet(before)) == getParallelism(s.server.jobSet(after.DeepCopy())) {
 		return nil
 	}
+
 	s.count("scaling denied")
 	return &apierrors.StatusError{ErrStatus: metav1.Status{
 		Status:  metav1.StatusFailure,
@@ -88,7 +89,8 @@ func (s *simulation) createService(js *jobset.JobSet) {
 
 // syncJob creates, suspends, resumes or scales a JobSet's Job. It returns the Job, or nil if there is none.
 func (s *simulation) syncJob(js *jobset.JobSet) *batchv1.Job {
-	k, rjob := key{resource: jobs, name: js.Name}, js.Spec.ReplicatedJobs[0]
+	k := key{resource: jobs, name: js.Name}
+	rjob := js.Spec.ReplicatedJobs[0]
 	switch job := s.server.job(s.server.get(k)); {
 	case job == nil:
 		member := labels.Set{
@@ -97,6 +99,7 @@ func (s *simulation) syncJob(js *jobset.JobSet) *batchv1.Job {
 			jobset.ReplicatedJobNameKey: rjob.Name,
 			labelRestartAttempt:         fmt.Sprint(js.Status.Restarts),
 		}
+
 		job := &batchv1.Job{Spec: rjob.Template.Spec}
 		job.Labels = labels.Merge(rjob.Template.Labels, member)
 		job.OwnerReferences = controllerRefs(js)
@@ -120,6 +123,7 @@ func (s *simulation) syncJob(js *jobset.JobSet) *batchv1.Job {
 		selector := toJSON(labels.Merge(nil, rjob.Template.Spec.Template.Spec.NodeSelector))
 		s.patch(actorJobSet, k, fmt.Sprintf(`{"spec":{"suspend":false,"template":{"spec":{"nodeSelector":%s}}}}`, selector))
 	}
+
 	return s.server.job(s.server.get(k))
 }
 
@@ -136,6 +140,7 @@ func (s *simulation) updateJobSetStatus(js *jobset.JobSet, job *batchv1.Job) {
 			Message: "The JobSet has finished",
 		})
 	}
+
 	switch failed, policy := hasCondition(job, batchv1.JobFailed), js.Spec.FailurePolicy; {
 	case failed && policy != nil && status.Restarts < policy.MaxRestarts:
 		s.count("restarted by JobSet")
@@ -148,7 +153,10 @@ func (s *simulation) updateJobSetStatus(js *jobset.JobSet, job *batchv1.Job) {
 		finish(jobset.JobSetCompleted, "AllJobsCompleted")
 	case *job.Spec.Suspend:
 		counts.Suspended = 1
-		meta.SetStatusCondition(&status.Conditions, metav1.Condition{Type: string(jobset.JobSetSuspended), Status: metav1.ConditionTrue})
+		meta.SetStatusCondition(&status.Conditions, metav1.Condition{
+			Type:   string(jobset.JobSetSuspended),
+			Status: metav1.ConditionTrue,
+		})
 	default:
 		meta.RemoveStatusCondition(&status.Conditions, string(jobset.JobSetSuspended))
 		counts.Active = min(job.Status.Active, 1)
@@ -156,6 +164,7 @@ func (s *simulation) updateJobSetStatus(js *jobset.JobSet, job *batchv1.Job) {
 			counts.Ready = 1
 		}
 	}
+
 	status.ReplicatedJobsStatus = []jobset.ReplicatedJobStatus{counts}
 	if !reflect.DeepEqual(status, &js.Status) {
 		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(status)
@@ -172,21 +181,30 @@ func (s *simulation) runGarbageCollector(ctx context.Context, random *rand.Rand)
 		s.failUnscheduledPods()
 
 		var keys []key
-		byKey, byUID, dependents := map[key]*object{}, map[types.UID]*object{}, map[types.UID]int{}
+		byKey := map[key]*object{}
+		byUID := map[types.UID]*object{}
+		dependents := map[types.UID]int{}
+
 		for _, resource := range resources {
 			objects, _ := s.server.list(resource)
 			for _, o := range objects {
 				k := key{resource: resource, name: o.GetName()}
-				keys, byKey[k], byUID[o.GetUID()] = append(keys, k), o, o
+				keys = append(keys, k)
+				byKey[k] = o
+				byUID[o.GetUID()] = o
 				dependents[getOwnerUID(o)]++
 			}
 		}
+
 		for _, k := range keys {
 			o := byKey[k]
 			if dependents[o.GetUID()] == 0 && slices.ContainsFunc(o.GetFinalizers(), isPropagationFinalizer) {
-				s.update(actorGC, k, "", func(o *object) { o.SetFinalizers(slices.DeleteFunc(o.GetFinalizers(), isPropagationFinalizer)) })
+				s.update(actorGC, k, "", func(o *object) {
+					o.SetFinalizers(slices.DeleteFunc(o.GetFinalizers(), isPropagationFinalizer))
+				})
 				continue
 			}
+
 			switch owner := byUID[getOwnerUID(o)]; {
 			case getOwnerUID(o) == "":
 			case owner != nil && slices.Contains(owner.GetFinalizers(), metav1.FinalizerOrphanDependents):
@@ -199,6 +217,7 @@ func (s *simulation) runGarbageCollector(ctx context.Context, random *rand.Rand)
 				s.delete(actorGC, k, deleteBackground)
 			}
 		}
+
 		return again
 	})
 }

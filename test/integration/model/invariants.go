@@ -69,7 +69,8 @@ type history struct {
 	job    *trainer.TrainJob
 	writes int
 	// suspendedAt is when the TrainJob was suspended, or zero. scaledAt is when its node count last changed.
-	suspendedAt, scaledAt time.Time
+	suspendedAt time.Time
+	scaledAt    time.Time
 	// observedFinishedAt is when the current controller process observed that the TrainJob was finished or deleted, or zero.
 	observedFinishedAt time.Time
 	// snapshots maps each snapshot's UID to its runtime revision.
@@ -150,6 +151,7 @@ func (c *checker) onRequest(method string, k key) {
 func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *object) {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
+
 	switch {
 	case eventType == watch.Bookmark:
 	case resource == pods:
@@ -161,7 +163,8 @@ func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *ob
 			c.tracef("%s sees fault %q in %s", actorController, f.kind, podKey(f.pod))
 		}
 	case resource == trainJobs:
-		job, h := c.server.trainJob(o), c.histories[o.GetUID()]
+		job := c.server.trainJob(o)
+		h := c.histories[o.GetUID()]
 		if h.observedFinishedAt.IsZero() && (eventType == watch.Deleted || job.DeletionTimestamp != nil || getOutcome(job) != "") {
 			h.observedFinishedAt = time.Now()
 		}
@@ -172,12 +175,15 @@ func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *ob
 func (c *checker) onCrash() {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
+
 	clear(c.seenPods)
 	for _, f := range c.faults {
 		f.seenAt = time.Time{}
 	}
+
 	for _, h := range c.histories {
-		h.observedFinishedAt, h.podGroupCreatedByProcess = time.Time{}, false
+		h.observedFinishedAt = time.Time{}
+		h.podGroupCreatedByProcess = false
 	}
 }
 
@@ -197,6 +203,7 @@ func (c *checker) record(write change) {
 	if write.before != nil {
 		h = c.histories[getOwnerUID(write.before)]
 	}
+
 	lost := h != nil && write.actor != actorController && getOwnerUID(write.after) == ""
 	switch {
 	case write.resource == runtimes:
@@ -213,15 +220,19 @@ func (c *checker) record(write change) {
 			}
 			c.histories[job.UID] = h
 		}
+
 		if h.job == nil || getNumNodes(h.job) != getNumNodes(job) {
 			h.scaledAt = time.Now()
 			h.everScaled = h.job != nil
 		}
+
 		if !isSuspended(o) {
 			h.suspendedAt = time.Time{}
 		} else if h.suspendedAt.IsZero() {
-			h.suspendedAt, h.everSuspended = time.Now(), true
+			h.suspendedAt = time.Now()
+			h.everSuspended = true
 		}
+
 		h.job = job
 	case write.resource == pods:
 		a := c.attempts[types.UID(o.GetLabels()[jobset.JobSetUIDKey])]
@@ -264,6 +275,7 @@ func (c *checker) checkWrite(write change) {
 		c.checkJobSetChild(write)
 		return
 	}
+
 	uid := getOwnerUID(write.after)
 	switch {
 	case write.resource == trainJobs:
@@ -271,6 +283,7 @@ func (c *checker) checkWrite(write change) {
 	case write.before != nil:
 		uid = getOwnerUID(write.before)
 	}
+
 	h := c.histories[uid]
 	if h == nil {
 		// The garbage collector can orphan a PodGroup just after its TrainJob has finished.
@@ -342,13 +355,15 @@ func (c *checker) checkJobSetChild(write change) {
 		c.count("Service updated")
 		return
 	}
+
 	c.addViolationf("unexpected %s %s: the object is managed by the Job or JobSet controller", write.verb, write.key)
 }
 
 // checkTTL checks that a TrainJob is deleted only after its TTL has expired.
 func (c *checker) checkTTL(job *trainer.TrainJob) {
 	c.count("TTL expired")
-	ttl, finished := getEffectiveLimits(job).TTLSecondsAfterFinished, job.Status.CompletionTime
+	ttl := getEffectiveLimits(job).TTLSecondsAfterFinished
+	finished := job.Status.CompletionTime
 	if ttl == nil || finished == nil || time.Since(finished.Time) < time.Duration(*ttl)*time.Second {
 		c.addViolationf("TrainJob %s was deleted before its TTL expired (TTL: %s seconds, completion time: %v)", job.Name, toJSON(ttl), finished)
 	}

@@ -42,12 +42,14 @@ func (s *simulation) runJobController(ctx context.Context, random *rand.Rand) {
 			owner := getOwnerUID(o)
 			podsByOwner[owner] = append(podsByOwner[owner], s.server.pod(o))
 		}
+
 		allJobs, _ := s.server.list(jobs)
 		for _, o := range allJobs {
 			job := s.server.job(o)
 			if job.DeletionTimestamp != nil || hasCondition(job, batchv1.JobComplete, batchv1.JobFailed) {
 				continue
 			}
+
 			if states[job.UID] == nil {
 				states[job.UID] = &jobState{
 					overQuota: s.inFaultPeriod() && oneIn(random, 12),
@@ -55,14 +57,17 @@ func (s *simulation) runJobController(ctx context.Context, random *rand.Rand) {
 					failures:  map[int]int32{},
 				}
 			}
+
 			s.syncPods(ctx, random, job, states[job.UID], podsByOwner[job.UID])
 			delete(podsByOwner, job.UID)
 		}
+
 		for _, owner := range slices.Sorted(maps.Keys(podsByOwner)) {
 			for _, pod := range podsByOwner[owner] {
 				s.untrack(pod)
 			}
 		}
+
 		return false
 	})
 }
@@ -72,6 +77,7 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 	next := job.DeepCopy()
 	status := &next.Status
 	counted := state.countFinishedPods(next, owned)
+
 	switch {
 	case hasCondition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet):
 	case state.crashed && job.Spec.PodFailurePolicy != nil:
@@ -81,6 +87,7 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 	case state.meetsSuccessCriteria(next):
 		addCondition(next, batchv1.JobSuccessCriteriaMet, batchv1.JobReasonCompletionsReached)
 	}
+
 	finishing := hasCondition(next, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet)
 
 	occupied := map[int]bool{}
@@ -130,6 +137,7 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 				s.afterFunc(randomDuration(random, 10*time.Second), func() { s.recordFailedCreate(job) })
 			}
 		}
+
 		for index := range int(*job.Spec.Completions) {
 			if !state.overQuota && !occupied[index] && state.succeeded[index] == nil {
 				active++
@@ -138,7 +146,10 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 		}
 	}
 
-	status.Active, status.Ready, status.Terminating = active, &ready, &terminating
+	status.Active = active
+	status.Ready = &ready
+	status.Terminating = &terminating
+
 	if !equality.Semantic.DeepEqual(status, &job.Status) {
 		// The status shows why pods were deleted only after they have been.
 		sleep(ctx, randomDuration(random, 50*time.Millisecond))
@@ -148,6 +159,7 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 			}
 		})
 	}
+
 	s.checker.onJobSynced(next, state.succeeded)
 	for _, pod := range counted {
 		s.untrack(pod)
@@ -171,13 +183,16 @@ func (state *jobState) countFinishedPods(job *batchv1.Job, owned []*corev1.Pod) 
 		default:
 			continue
 		}
+
 		counted = append(counted, pod)
 	}
+
 	maps.DeleteFunc(state.succeeded, func(index int, _ *corev1.Pod) bool { return index >= int(*job.Spec.Completions) })
 	var indexes []string
 	for _, index := range slices.Sorted(maps.Keys(state.succeeded)) {
 		indexes = append(indexes, strconv.Itoa(index))
 	}
+
 	job.Status.Succeeded = int32(len(indexes))
 	job.Status.CompletedIndexes = strings.Join(indexes, ",")
 	return counted
@@ -189,7 +204,9 @@ func (state *jobState) exceedsBackoffLimit(job *batchv1.Job) bool {
 	if limit == nil {
 		return job.Status.Failed > *job.Spec.BackoffLimit
 	}
-	return slices.ContainsFunc(slices.Collect(maps.Values(state.failures)), func(failures int32) bool { return failures > *limit })
+	return slices.ContainsFunc(slices.Collect(maps.Values(state.failures)), func(failures int32) bool {
+		return failures > *limit
+	})
 }
 
 func (state *jobState) meetsSuccessCriteria(job *batchv1.Job) bool {
@@ -202,7 +219,9 @@ func (state *jobState) meetsSuccessCriteria(job *batchv1.Job) bool {
 }
 
 // isNeeded reports whether a Job needs an index to succeed. The only successPolicy in the model is that of elastic TrainJobs.
-func isNeeded(job *batchv1.Job, index int) bool { return job.Spec.SuccessPolicy == nil || index == 0 }
+func isNeeded(job *batchv1.Job, index int) bool {
+	return job.Spec.SuccessPolicy == nil || index == 0
+}
 
 // waitsForTermination reports whether a Job counts and replaces a deleted pod only after the pod has terminated.
 func waitsForTermination(job *batchv1.Job) bool {
@@ -242,6 +261,7 @@ func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *batc
 		},
 		Status: corev1.PodStatus{Phase: corev1.PodPending},
 	}
+
 	if s.exposesLogs {
 		pod.Spec.Containers[0].TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
 	}
@@ -262,6 +282,7 @@ func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *batc
 
 		return
 	}
+
 	pod.Spec.NodeName = s.pickNode(job, index)
 	s.create(actorJob, podKey(pod), pod)
 	s.startPod(ctx, forkRand(random), podKey(pod), t)

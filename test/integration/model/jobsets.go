@@ -12,7 +12,8 @@ import (
 
 // checkJobSet checks a write to a TrainJob's JobSet.
 func (c *checker) checkJobSet(h *history, write change) {
-	before, after := c.server.jobSet(write.before), c.server.jobSet(write.after)
+	before := c.server.jobSet(write.before)
+	after := c.server.jobSet(write.after)
 	if write.verb == "delete" {
 		restarted := c.attempts[before.UID].ended && getAttemptNumber(before) <= h.job.Status.Restarts
 		stopped := isLimitExceeded(h.job) && terminalCondition(before) == nil
@@ -21,6 +22,7 @@ func (c *checker) checkJobSet(h *history, write change) {
 		}
 		return
 	}
+
 	template := getPodTemplate(&after.Spec)
 	if revision := template.Labels[labelRevision]; !slices.Contains(slices.Collect(maps.Values(h.snapshots)), revision) {
 		c.addViolationf("%s was built from %s, which is not in any snapshot owned by the TrainJob", write.key, revision)
@@ -64,12 +66,14 @@ func (c *checker) checkResume(h *history, js *jobset.JobSet) {
 	if getParallelism(js) > getNumNodes(h.job) && isPastSyncWindow(h.scaledAt) {
 		c.addViolationf("JobSet %s was resumed with %d nodes, want at most %d", js.Name, getParallelism(js), getNumNodes(h.job))
 	}
+
 	for _, pod := range c.server.listLocked(pods) {
 		known := pod.GetLabels()[jobset.JobSetUIDKey] == string(js.UID) && isPastSyncWindow(c.seenPods[pod.GetUID()])
 		if known && isActive(c.server.pod(pod)) {
 			c.addViolationf("JobSet %s was resumed while pod %s still exists", js.Name, pod.GetName())
 		}
 	}
+
 	// Without the snapshot that the JobSet was built from, the controller cannot recreate the PodGroup.
 	if h.removedSnapshots == 0 {
 		c.checkPodGroup(h, js)

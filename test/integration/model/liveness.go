@@ -16,12 +16,14 @@ import (
 func (c *checker) checkLiveness() {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
+
 	c.expectIdle = true
 	for _, o := range c.server.listLocked(trainJobs) {
 		job := c.server.trainJob(o)
 		if isManagedExternally(job) {
 			continue // checkWrite allows no writes for this TrainJob.
 		}
+
 		js := c.server.jobSet(c.getChild(jobSets, job))
 		c.checkJobsStatus(job, js)
 		if getOutcome(job) != "" {
@@ -40,15 +42,23 @@ func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 		got = job.Status.JobsStatus[0]
 		got.Name = ""
 	}
+
 	hasPods := slices.ContainsFunc(c.server.listLocked(pods), func(pod *object) bool {
 		return pod.GetLabels()[jobset.JobSetNameKey] == job.Name && isActive(c.server.pod(pod))
 	})
 	if js != nil && len(js.Status.ReplicatedJobsStatus) > 0 {
 		s := js.Status.ReplicatedJobsStatus[0]
-		want = trainer.JobStatus{Ready: s.Ready, Active: s.Active, Suspended: s.Suspended, Succeeded: s.Succeeded, Failed: s.Failed}
+		want = trainer.JobStatus{
+			Ready:     s.Ready,
+			Active:    s.Active,
+			Suspended: s.Suspended,
+			Succeeded: s.Succeeded,
+			Failed:    s.Failed,
+		}
 	} else if hasPods {
 		want.Active = got.Active
 	}
+
 	if got != want {
 		c.addViolationf("TrainJob %s has jobsStatus %+v, want %+v", job.Name, got, want)
 	}
@@ -61,6 +71,7 @@ func (c *checker) checkFinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	if isLimitExceeded(job) && js != nil && terminalCondition(js) == nil {
 		c.addViolationf("TrainJob %s exceeded a limit, but its JobSet was not deleted", job.Name)
 	}
+
 	// After a restart, the controller needs the snapshot to know which gang scheduling API was used. If the snapshot was
 	// deleted, the PodGroup may remain until the TrainJob is deleted.
 	if h := c.histories[job.UID]; c.getChild(podGroups, job) != nil && (h.removedSnapshots == 0 || h.podGroupCreatedByProcess) {
@@ -94,6 +105,7 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 			c.count("runtime, snapshot and JobSet deleted")
 		}
 	}
+
 	conflicts := func(resource string) bool {
 		return c.server.objects[key{resource: resource, name: job.Name}] != nil && c.getChild(resource, job) == nil
 	}
@@ -127,7 +139,9 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		c.addViolationf("TrainJob %s specifies %d nodes, but its JobSet has %d and status.resources.numNodes is %s",
 			job.Name, want, getParallelism(js), toJSON(status.Resources.NumNodes))
 	}
-	a, restartable := c.attempts[js.UID], getEffectiveLimits(job).BackoffLimit != nil
+
+	a := c.attempts[js.UID]
+	restartable := getEffectiveLimits(job).BackoffLimit != nil
 	var hasReadyPod, hasLostPod, hasOldPod bool
 	for _, o := range c.server.listLocked(pods) {
 		pod := c.server.pod(o)
@@ -141,6 +155,7 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 			hasReadyPod = true
 		}
 	}
+
 	if hasOldPod {
 		service := decode[corev1.Service](c.server, c.server.objects[key{resource: services, name: js.Name}])
 		if service.Spec.Selector[trainer.LabelAttempt] != js.Labels[trainer.LabelAttempt] {
@@ -175,15 +190,19 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		return
 	}
 
-	wantState, wantBlocker := trainer.TrainJobRunning, ""
+	wantState := trainer.TrainJobRunning
+	wantBlocker := ""
 	switch counts := js.Status.ReplicatedJobsStatus[0]; {
 	case counts.Active == 0:
-		wantState, wantBlocker = trainer.TrainJobPending, trainer.BlockerKindJob
+		wantState = trainer.TrainJobPending
+		wantBlocker = trainer.BlockerKindJob
 	case counts.Ready == 0 && !hasReadyPod: // An elastic TrainJob keeps running if some of its pods are not ready.
-		wantState, wantBlocker = trainer.TrainJobPending, trainer.BlockerKindPod
+		wantState = trainer.TrainJobPending
+		wantBlocker = trainer.BlockerKindPod
 	case counts.Ready == 0 && status.BlockedBy != nil: // It then reports what blocks the other pods.
 		wantBlocker = status.BlockedBy.Kind
 	}
+
 	c.count("steady state: " + string(wantState))
 	if blocker := ptr.Deref(status.BlockedBy, trainer.Blocker{}).Kind; status.State != wantState || blocker != wantBlocker {
 		c.addViolationf("TrainJob %s is %s with blocker %q, want %s with blocker %q", job.Name, status.State, blocker, wantState, wantBlocker)

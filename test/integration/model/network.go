@@ -83,6 +83,7 @@ func (n *network) pickFault(random *rand.Rand, method string) string {
 	if !n.sim.inFaultPeriod() || random.IntN(100) >= requestFaultPercent {
 		return ""
 	}
+
 	fault := pick(random, requestFaults...)
 	switch fault {
 	case faultConflict, faultDisconnectedWrite, faultTimedOutWrite:
@@ -97,6 +98,7 @@ func (n *network) pickFault(random *rand.Rand, method string) string {
 		}
 		n.lastDelay = time.Now()
 	}
+
 	n.sim.count(fault)
 	return fault
 }
@@ -123,13 +125,17 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+
 	if request.Header.Get("Content-Type") == runtime.ContentTypeProtobuf && len(body) > 0 {
 		decoded, _, err := scheme.Codecs.UniversalDeserializer().Decode(body, nil, nil)
 		must(err)
 		body = toJSON(decoded)
 	}
-	ctx, query := request.Context(), request.URL.Query()
+
+	ctx := request.Context()
+	query := request.URL.Query()
 	purpose := strings.Join([]string{request.UserAgent(), request.Method, request.URL.Path, query.Get("fieldSelector")}, " ")
+
 	random := n.random(purpose)
 	if !n.sleep(ctx, time.Millisecond+randomDuration(random, 20*time.Millisecond)) {
 		return nil, errDisconnected
@@ -140,6 +146,7 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 		must(json.Unmarshal(body, &review))
 		return respond(http.StatusCreated, reviewToken(&review)), nil
 	}
+
 	k, subresource := parsePath(request.URL.Path)
 	fault := n.pickFault(random, request.Method)
 	if subresource == "status" && n.sim.statusOutage && n.sim.elapsed() < faultPeriod {
@@ -151,6 +158,7 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 	if subresource == "status" && n.sim.inOutage(outageRejected) {
 		fault = faultInternalError
 	}
+
 	switch fault {
 	case faultConflict:
 		return respondError(apierrors.NewConflict(k.groupResource(), k.name, errors.New("injected"))), nil
@@ -165,6 +173,7 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 	case faultDisconnect:
 		return nil, errDisconnected
 	}
+
 	if query.Get("watch") != "" {
 		return n.watch(request, k.resource, purpose, random), nil
 	}
@@ -179,9 +188,11 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 	case faultSlowResponse:
 		latency += randomDuration(random, time.Second)
 	}
+
 	if !n.sleep(ctx, latency) {
 		return nil, errDisconnected
 	}
+
 	return response, nil
 }
 
@@ -194,29 +205,35 @@ func parsePath(path string) (k key, subresource string) {
 	} else {
 		parts = parts[3:]
 	}
+
 	if parts[0] == "namespaces" {
 		parts = parts[2:]
 	}
+
 	parts = append(parts, "", "")
 	if _, served := kinds[parts[0]]; !served {
 		panic("unsupported resource " + path)
 	}
+
 	return key{resource: parts[0], name: parts[1]}, parts[2]
 }
 
 // serve handles any request other than a watch.
 func (n *network) serve(request *http.Request, k key, subresource string, body []byte) *http.Response {
-	server, sent := n.sim.server, &object{}
+	server := n.sim.server
+	sent := &object{}
 	if request.Method == http.MethodPost || request.Method == http.MethodPut {
 		must(json.Unmarshal(body, &sent.Object))
 		k.name = sent.GetName()
 	}
+
 	if k.resource == events && request.Method != http.MethodGet {
 		// The controller does not read its own Events, so they are not stored. An Event's name starts with that of its TrainJob.
 		k.name, _, _ = strings.Cut(k.name, ".")
 		n.sim.checker.onRequest(request.Method, k)
 		return respond(http.StatusOK, corev1.Event{})
 	}
+
 	actor := actorProgress
 	if request.UserAgent() != actorProgress {
 		actor = actorController
@@ -251,12 +268,14 @@ func (n *network) serve(request *http.Request, k key, subresource string, body [
 	if err != nil {
 		return respondError(err)
 	}
+
 	return respond(http.StatusOK, result.Object)
 }
 
 func (n *network) list(request *http.Request, resource string) *http.Response {
 	objects, version := n.sim.server.list(resource)
-	selected, items := matcherForRequest(request), []any{}
+	selected := matcherForRequest(request)
+	items := []any{}
 	for _, o := range objects {
 		if selected(o) {
 			items = append(items, o.Object)
@@ -275,6 +294,7 @@ func (n *network) list(request *http.Request, resource string) *http.Response {
 func matcherForRequest(request *http.Request) func(*object) bool {
 	labelSelector, err := labels.Parse(request.URL.Query().Get("labelSelector"))
 	must(err)
+
 	fieldSelector := fields.ParseSelectorOrDie(request.URL.Query().Get("fieldSelector"))
 	return func(o *object) bool {
 		if o == nil {
@@ -317,12 +337,17 @@ func newResponse(code int, body io.ReadCloser) *http.Response {
 // watch streams a resource's events in order. Each event is delayed separately, so the watches for
 // different resources lag independently.
 func (n *network) watch(request *http.Request, resource, purpose string, random *rand.Rand) *http.Response {
-	ctx, query, selected, server := request.Context(), request.URL.Query(), matcherForRequest(request), n.sim.server
+	ctx := request.Context()
+	query := request.URL.Query()
+	selected := matcherForRequest(request)
+	server := n.sim.server
+
 	version, _ := strconv.ParseInt(query.Get("resourceVersion"), 10, 64) // Zero if the parameter is not set.
 	if version > 0 && n.sim.inFaultPeriod() && oneIn(random, 3) {
 		n.sim.count("watch expired")
 		return respondError(apierrors.NewResourceExpired("injected"))
 	}
+
 	reader, writer := io.Pipe()
 	send := func(eventType watch.EventType, o *object) {
 		for n.isStalled(resource) {
@@ -336,8 +361,10 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 			n.sim.checker.onWatchEvent(resource, eventType, o)
 		}
 	}
+
 	go func() {
 		defer writer.Close()
+
 		if query.Get("sendInitialEvents") == "true" {
 			var objects []*object
 			objects, version = server.list(resource)
@@ -348,6 +375,7 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 			}
 			send(watch.Bookmark, newInitialEventsEndBookmark(resource, version))
 		}
+
 		for {
 			changed := server.nextChange(resource)
 			for _, c := range server.changesSince(resource, version) {
@@ -361,6 +389,7 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 				}
 				send(eventType, c.object())
 			}
+
 			select {
 			case <-ctx.Done():
 				return
@@ -370,6 +399,7 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 			}
 		}
 	}()
+
 	return newResponse(http.StatusOK, reader)
 }
 
@@ -385,6 +415,7 @@ func (n *network) delayEvent(ctx context.Context, random *rand.Rand) bool {
 		n.sim.count("watch delayed")
 		delay += randomDuration(random, 15*time.Second)
 	}
+
 	if !n.sleep(ctx, delay) {
 		return false
 	}
@@ -392,6 +423,7 @@ func (n *network) delayEvent(ctx context.Context, random *rand.Rand) bool {
 		n.sim.count("watch disconnected")
 		return false
 	}
+
 	return true
 }
 

@@ -134,12 +134,16 @@ func getFailureReason(job *batchv1.Job) string {
 }
 
 func hasPodCondition(pod *corev1.Pod, conditionType corev1.PodConditionType, status corev1.ConditionStatus) bool {
-	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == conditionType && c.Status == status })
+	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == conditionType && c.Status == status
+	})
 }
 
 // hasCondition reports whether a Job has one of the given conditions.
 func hasCondition(job *batchv1.Job, conditionTypes ...batchv1.JobConditionType) bool {
-	return slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return slices.Contains(conditionTypes, c.Type) })
+	return slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool {
+		return slices.Contains(conditionTypes, c.Type)
+	})
 }
 
 // getOwnerUID returns the UID of an object's owner, or "" if the object is nil or has no owner.

@@ -101,6 +101,7 @@ func (s *simulation) startPod(ctx context.Context, random *rand.Rand, k key, t *
 		wake:       make(chan struct{}, 1),
 		peerGoneAt: never,
 	}
+
 	s.server.mu.Lock()
 	t.ranks = append(t.ranks, r)
 	s.ranks[k] = r
@@ -155,6 +156,7 @@ func (r *rank) run(ctx context.Context) {
 		r.reject(ctx)
 		return
 	}
+
 	r.updateStatus(setRunning)
 	if r.scripted {
 		return
@@ -169,8 +171,10 @@ func (r *rank) run(ctx context.Context) {
 	finishDelay := randomDuration(r.random, 3*time.Second)
 	for {
 		r.server.mu.Lock()
-		finishAt, peerGoneAt := r.training.finishAt+finishDelay, r.peerGoneAt
+		finishAt := r.training.finishAt + finishDelay
+		peerGoneAt := r.peerGoneAt
 		r.server.mu.Unlock()
+
 		switch now := r.elapsed(); {
 		case r.isDeleted():
 			r.terminate(ctx)
@@ -248,6 +252,7 @@ func (r *rank) injectFault(ctx context.Context, kind string, reporter *reporter)
 		r.hang(ctx, kind, reporter)
 		return true
 	}
+
 	r.recordFault(kind, reporter.last)
 	switch kind {
 	case podEvicted:
@@ -274,6 +279,7 @@ func (r *rank) injectFault(ctx context.Context, kind string, reporter *reporter)
 		r.leave()
 		r.loseNode(ctx)
 	}
+
 	return false
 }
 
@@ -304,7 +310,8 @@ func (r *rank) exitCodeOnSIGTERM() int32 {
 
 // terminate stops the container of a deleted pod.
 func (r *rank) terminate(ctx context.Context) {
-	delay, code := randomDuration(r.random, pick(r.random, time.Second, r.gracePeriod/2)), r.exitCodeOnSIGTERM()
+	delay := randomDuration(r.random, pick(r.random, time.Second, r.gracePeriod/2))
+	code := r.exitCodeOnSIGTERM()
 	switch {
 	case r.elapsed() < trainingFaultPeriod && oneIn(r.random, 8):
 		r.recordFault(nodeLost, time.Now())
@@ -316,8 +323,10 @@ func (r *rank) terminate(ctx context.Context) {
 		code = 137
 	case oneIn(r.random, 8):
 		// The kubelet kills the container when the grace period expires, and reports this a few seconds later.
-		delay, code = r.gracePeriod+randomDuration(r.random, 3*time.Second), 137
+		delay = r.gracePeriod + randomDuration(r.random, 3*time.Second)
+		code = 137
 	}
+
 	if sleep(ctx, delay) {
 		if r.checker.hasFault(r.pod) {
 			r.leave()
@@ -329,6 +338,7 @@ func (r *rank) terminate(ctx context.Context) {
 // exit reports that the container has exited.
 func (r *rank) exit(ctx context.Context, code int32, message string) {
 	r.updateStatus(func(pod *corev1.Pod) { setTerminated(pod, code, message, metav1.Now()) })
+
 	// A drain also evicts pods that have succeeded. API timestamps cannot order events within a second.
 	if code == 0 && !r.isDeleted() && len(r.podFaults) > 0 && oneIn(r.random, 4) {
 		if sleep(ctx, time.Second+randomDuration(r.random, time.Second)) && !r.isDeleted() {
@@ -336,6 +346,7 @@ func (r *rank) exit(ctx context.Context, code int32, message string) {
 			r.drain()
 		}
 	}
+
 	r.confirmDeletion(ctx)
 }
 
@@ -357,6 +368,7 @@ func (r *rank) reject(ctx context.Context) {
 			StartTime: new(metav1.Now()),
 		}
 	})
+
 	r.confirmDeletion(ctx)
 }
 
@@ -373,18 +385,23 @@ func (r *rank) drain() { r.evict("EvictionByEvictionAPI", "Eviction API: evictin
 // delete it.
 func (r *rank) shutDown(ctx context.Context) {
 	const message = "Pod was terminated in response to imminent node shutdown."
-	exitedAt, code := metav1.Now(), r.exitCodeOnSIGTERM()
+	exitedAt := metav1.Now()
+	code := r.exitCodeOnSIGTERM()
 	r.leave()
+
 	if !sleep(ctx, randomDuration(r.random, 3*time.Second)) {
 		return
 	}
+
 	r.updateStatus(func(pod *corev1.Pod) {
 		setTerminated(pod, code, "", exitedAt)
 		setDisrupted(pod, corev1.PodReasonTerminationByKubelet, message)
 		if code != 0 {
-			pod.Status.Reason, pod.Status.Message = "Terminated", message
+			pod.Status.Reason = "Terminated"
+			pod.Status.Message = message
 		}
 	})
+
 	r.confirmDeletion(ctx)
 }
 
@@ -450,6 +467,7 @@ func setTerminated(pod *corev1.Pod, code int32, message string, at metav1.Time) 
 		setReadiness(pod, corev1.ConditionFalse, "PodCompleted")
 		return
 	}
+
 	pod.Status.Phase = corev1.PodFailed
 	setReadiness(pod, corev1.ConditionFalse, "PodFailed")
 }
@@ -463,7 +481,12 @@ func setReadiness(pod *corev1.Pod, status corev1.ConditionStatus, reason string)
 }
 
 func setDisrupted(pod *corev1.Pod, reason, message string) {
-	setPodCondition(pod, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: reason, Message: message})
+	setPodCondition(pod, corev1.PodCondition{
+		Type:    corev1.DisruptionTarget,
+		Status:  corev1.ConditionTrue,
+		Reason:  reason,
+		Message: message,
+	})
 }
 
 func setPodCondition(pod *corev1.Pod, condition corev1.PodCondition) {
@@ -473,8 +496,10 @@ func setPodCondition(pod *corev1.Pod, condition corev1.PodCondition) {
 		pod.Status.Conditions = append(pod.Status.Conditions, condition)
 		return
 	}
+
 	if old := pod.Status.Conditions[i]; old.Status == condition.Status {
 		condition.LastTransitionTime = old.LastTransitionTime
 	}
+
 	pod.Status.Conditions[i] = condition
 }

@@ -45,11 +45,19 @@ func (s *simulation) recordCrash() {
 func (s *simulation) runProcess(ctx context.Context, random *rand.Rand) {
 	n := &network{sim: s, seed: random.Uint64(), crashed: ctx.Done(), draws: map[string]uint64{}}
 	o := app.NewOptions()
-	o.SnapshotSyncs, o.JobSetSyncs, o.LifecycleSyncs = workers, workers, workers
+	o.SnapshotSyncs = workers
+	o.JobSetSyncs = workers
+	o.LifecycleSyncs = workers
 	o.Progress.Interval = reportInterval
 	// The network uses the user agent to distinguish concurrent requests.
 	newConfig := func(userAgent string) *rest.Config {
-		return &rest.Config{Host: "http://model", Transport: n, UserAgent: userAgent, QPS: o.KubeAPIQPS, Burst: int(o.KubeAPIBurst)}
+		return &rest.Config{
+			Host:      "http://model",
+			Transport: n,
+			UserAgent: userAgent,
+			QPS:       o.KubeAPIQPS,
+			Burst:     int(o.KubeAPIBurst),
+		}
 	}
 	config, informers, err := app.NewControllerConfig(ctx, o, newConfig(actorController), newConfig("events"), metrics.New())
 	must(err)

@@ -126,7 +126,9 @@ func (c *checker) checkFaultyNodes(h *history, after *trainer.TrainJob) {
 
 	for _, node := range excluded {
 		affected := filter(h.allAttempts, func(a *attempt) bool {
-			return slices.ContainsFunc(a.faults, func(f *podFault) bool { return f.is(nodeFaults...) && f.pod.Spec.NodeName == node })
+			return slices.ContainsFunc(a.faults, func(f *podFault) bool {
+				return f.is(nodeFaults...) && f.pod.Spec.NodeName == node
+			})
 		})
 		if len(affected) < 2 {
 			c.addViolationf("node %s is excluded after faults in %d attempts", node, len(affected))

@@ -51,11 +51,16 @@ var kinds = map[string]metav1.TypeMeta{
 type object = unstructured.Unstructured
 
 // key identifies an object. The model has one namespace.
-type key struct{ resource, name string }
+type key struct {
+	resource string
+	name     string
+}
 
 func (k key) String() string { return k.resource + "/" + k.name }
 
-func (k key) groupResource() schema.GroupResource { return schema.GroupResource{Resource: k.resource} }
+func (k key) groupResource() schema.GroupResource {
+	return schema.GroupResource{Resource: k.resource}
+}
 
 // change is a write that the server has accepted.
 type change struct {
@@ -64,7 +69,8 @@ type change struct {
 	verb    string
 	version int64
 	// before is nil for a new object, and after is nil for a deleted object.
-	before, after *object
+	before *object
+	after  *object
 }
 
 // object returns the last state of the changed object.
@@ -104,12 +110,14 @@ func decode[T any](s *server, o *object) *T {
 	if o == nil {
 		return nil
 	}
+
 	typed, found := s.decoded.Load(o)
 	if !found {
 		typed = new(T)
 		must(runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, typed))
 		s.decoded.Store(o, typed)
 	}
+
 	return typed.(*T)
 }
 
@@ -123,6 +131,7 @@ func (s *server) commit(c change) {
 	} else {
 		s.objects[c.key] = c.after
 	}
+
 	c.object().SetResourceVersion(fmt.Sprint(s.version))
 	s.history[c.resource] = append(s.history[c.resource], c)
 	for _, resource := range []string{c.resource, ""} {
@@ -131,6 +140,7 @@ func (s *server) commit(c change) {
 			delete(s.changed, resource)
 		}
 	}
+
 	s.onChange(c)
 }
 
@@ -185,9 +195,11 @@ func hasStatus(resource string) bool { return resource == trainJobs || resource 
 func (s *server) create(actor string, k key, o *object) (*object, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.objects[k] != nil {
 		return nil, apierrors.NewAlreadyExists(k.groupResource(), k.name)
 	}
+
 	o.SetAPIVersion(kinds[k.resource].APIVersion)
 	o.SetKind(kinds[k.resource].Kind)
 	o.SetName(k.name)
@@ -195,9 +207,11 @@ func (s *server) create(actor string, k key, o *object) (*object, error) {
 	o.SetUID(types.UID(fmt.Sprintf("uid-%d", s.version+1)))
 	o.SetCreationTimestamp(metav1.Now())
 	o.SetGeneration(1)
+
 	if hasStatus(k.resource) {
 		delete(o.Object, "status")
 	}
+
 	s.commit(change{key: k, actor: actor, verb: "create", after: o})
 	return o, nil
 }
@@ -207,15 +221,18 @@ func (s *server) create(actor string, k key, o *object) (*object, error) {
 func (s *server) update(actor string, k key, subresource string, mutate func(*object)) (*object, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	before := s.objects[k]
 	if before == nil {
 		return nil, apierrors.NewNotFound(k.groupResource(), k.name)
 	}
+
 	after := before.DeepCopy()
 	mutate(after)
 	if err := checkPreconditions(k, before, after.GetUID(), after.GetResourceVersion()); err != nil {
 		return nil, err
 	}
+
 	after = prepareForUpdate(k, subresource, before, after)
 	if reflect.DeepEqual(before, after) {
 		return before, nil
@@ -223,11 +240,13 @@ func (s *server) update(actor string, k key, subresource string, mutate func(*ob
 	if err := s.admit(k, before, after); err != nil {
 		return nil, err
 	}
+
 	c := change{key: k, actor: actor, verb: strings.TrimSpace("update " + subresource), before: before, after: after}
 	if isRemovable(after) {
 		c.after = nil
 	}
 	s.commit(c)
+
 	return after, nil
 }
 
@@ -246,20 +265,24 @@ func prepareForUpdate(k key, subresource string, before, after *object) *object 
 		stored.Object["status"] = after.Object["status"]
 		return stored
 	}
+
 	if hasStatus(k.resource) {
 		delete(after.Object, "status")
 		if status, found := before.Object["status"]; found {
 			after.Object["status"] = status
 		}
 	}
+
 	after.SetUID(before.GetUID())
 	after.SetCreationTimestamp(before.GetCreationTimestamp())
 	after.SetDeletionTimestamp(before.GetDeletionTimestamp())
 	after.SetResourceVersion(before.GetResourceVersion())
 	after.SetGeneration(before.GetGeneration())
+
 	if !reflect.DeepEqual(before.Object["spec"], after.Object["spec"]) {
 		after.SetGeneration(before.GetGeneration() + 1)
 	}
+
 	return after
 }
 
@@ -313,20 +336,24 @@ var propagationFinalizers = map[metav1.DeletionPropagation]string{
 func (s *server) delete(actor string, k key, options metav1.DeleteOptions) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	before := s.objects[k]
 	if before == nil {
 		return apierrors.NewNotFound(k.groupResource(), k.name)
 	}
+
 	if p := options.Preconditions; p != nil {
 		if err := checkPreconditions(k, before, ptr.Deref(p.UID, ""), ptr.Deref(p.ResourceVersion, "")); err != nil {
 			return err
 		}
 	}
+
 	after := before.DeepCopy()
 	finalizer := propagationFinalizers[ptr.Deref(options.PropagationPolicy, "")]
 	if finalizer != "" && !slices.Contains(after.GetFinalizers(), finalizer) {
 		after.SetFinalizers(append(after.GetFinalizers(), finalizer))
 	}
+
 	// Like the API server, reset deletionTimestamp if a later request ends the grace period.
 	grace := int64(0)
 	if k.resource == pods && options.GracePeriodSeconds == nil {
@@ -334,12 +361,14 @@ func (s *server) delete(actor string, k key, options metav1.DeleteOptions) error
 			grace = *pod.Spec.TerminationGracePeriodSeconds
 		}
 	}
+
 	endsGracePeriod := options.GracePeriodSeconds != nil && ptr.Deref(before.GetDeletionGracePeriodSeconds(), 0) > 0
 	if before.GetDeletionTimestamp() == nil || endsGracePeriod {
 		after.SetDeletionTimestamp(&metav1.Time{Time: time.Now().Add(time.Duration(grace) * time.Second)})
 		after.SetDeletionGracePeriodSeconds(&grace)
 		after.SetGeneration(before.GetGeneration() + 1)
 	}
+
 	if endsGracePeriod {
 		s.commit(change{key: k, actor: actor, verb: "delete", before: before, after: after})
 		before = after
@@ -350,6 +379,7 @@ func (s *server) delete(actor string, k key, options metav1.DeleteOptions) error
 	if !reflect.DeepEqual(before, after) {
 		s.commit(change{key: k, actor: actor, verb: "delete", before: before, after: after})
 	}
+
 	return nil
 }
 

@@ -172,12 +172,14 @@ func (s *simulation) describe(c change) string {
 	if owner := getOwnerUID(o); owner != "" {
 		summary += " owner=" + string(owner)
 	}
+
 	switch {
 	case c.after == nil:
 		return summary + " removed"
 	case o.GetDeletionTimestamp() != nil:
 		summary += " terminating"
 	}
+
 	switch c.resource {
 	case trainJobs:
 		job := s.server.trainJob(o)
@@ -202,6 +204,7 @@ func (s *simulation) describe(c change) string {
 		pod := s.server.pod(o)
 		summary += fmt.Sprintf(" %s ready=%t tracked=%t", pod.Status.Phase, isReady(pod), len(pod.Finalizers) > 0)
 	}
+
 	return summary
 }
 

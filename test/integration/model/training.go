@@ -47,15 +47,17 @@ const (
 
 // outage is a period in which reports are not recorded in the TrainJob status. The zero value means no outage.
 type outage struct {
-	Kind       string
-	Start, End time.Duration
+	Kind  string
+	Start time.Duration
+	End   time.Duration
 }
 
 func randomOutage(random *rand.Rand) outage {
 	if oneIn(random, 3) {
 		return outage{}
 	}
-	start, end := faultPeriod-randomDuration(random, 25*time.Second), trainingFaultPeriod-randomDuration(random, 45*time.Second)
+	start := faultPeriod - randomDuration(random, 25*time.Second)
+	end := trainingFaultPeriod - randomDuration(random, 45*time.Second)
 	return outage{Kind: pick(random, outageUnreachable, outageUnavailable, outageRejected), Start: start, End: end}
 }
 
@@ -90,6 +92,7 @@ func reviewToken(review *authenticationv1.TokenReview) *authenticationv1.TokenRe
 			},
 		},
 	}
+
 	return review
 }
 
@@ -99,7 +102,8 @@ type reporter struct {
 	// skew is the error of the pod's clock.
 	skew time.Duration
 	// started and next are the elapsed times at which the pod started and at which it reports next.
-	started, next time.Duration
+	started time.Duration
+	next    time.Duration
 	// last is when the pod last reported, or when it started.
 	last time.Time
 }
@@ -119,7 +123,8 @@ func (p *reporter) schedule() {
 
 // report sends one progress report. Like real clients, it does not retry.
 func (p *reporter) report(ctx context.Context) {
-	s, pod := p.rank.simulation, p.rank.pod
+	s := p.rank.simulation
+	pod := p.rank.pod
 	if o := s.outage; p.started < o.Start && o.End < s.elapsed() && o.End-o.Start > time.Minute {
 		p.started = never
 		s.count("kept running during outage: " + o.Kind)
@@ -168,15 +173,19 @@ func (r *rank) waitForStop(ctx context.Context, kind string, deadline time.Durat
 	if r.outage.Kind != outageUnreachable {
 		faultsEnd = max(faultsEnd, r.outage.End+backoffGracePeriod)
 	}
+
 	if !sleep(ctx, max(faultsEnd-r.elapsed(), 0)+deadline+stallDetectionTimeout) || r.isDeleted() {
 		return
 	}
+
 	r.server.mu.Lock()
 	defer r.server.mu.Unlock()
+
 	job := r.checker.getOwningTrainJob(r.pod)
 	if job == nil || getOutcome(job) != "" || isTerminal(r.server.pod(r.server.objects[r.key])) {
 		return
 	}
+
 	// An elastic TrainJob needs only one ready pod.
 	tooFewReady := kind == podUnready && (!r.elastic || getNumNodes(job) == 1)
 	if tooFewReady || (job.Status.LastProgressTime != nil && job.Status.Training != nil) {

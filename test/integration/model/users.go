@@ -35,16 +35,20 @@ func (s *simulation) applyRuntime(random *rand.Rand) {
 	spec := builders.TorchSpec()
 	job := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec
 	job.Template.Labels = map[string]string{labelRevision: fmt.Sprintf("revision-%d", random.Uint32())}
+
 	if s.elastic {
 		spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 1, MaxNodes: maxNodes}
-		job.BackoffLimitPerIndex, job.MaxFailedIndexes = new(s.podRetries), new(int32(0))
+		job.BackoffLimitPerIndex = new(s.podRetries)
+		job.MaxFailedIndexes = new(int32(0))
 	} else {
 		job.BackoffLimit = new(s.podRetries)
 	}
+
 	spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: new(true)} // JobSet's webhook sets this default.
 	if s.replacesFailedPods {
 		job.PodReplacementPolicy = new(batchv1.Failed)
 	}
+
 	if s.failsJob {
 		job.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: []batchv1.PodFailurePolicyRule{{
 			Action: batchv1.PodFailurePolicyActionFailJob,
@@ -54,6 +58,7 @@ func (s *simulation) applyRuntime(random *rand.Rand) {
 			},
 		}}}
 	}
+
 	if s.restartedBy == actorJobSet {
 		spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 2}
 	}
@@ -64,10 +69,12 @@ func (s *simulation) applyRuntime(random *rand.Rand) {
 	if !s.scripted && oneIn(random, 2) {
 		spec.RunPolicy = new(s.randomLimits(random))
 	}
+
 	if s.server.get(runtimeKey) == nil {
 		s.create(actorAdmin, runtimeKey, builders.TrainingRuntime(runtimeKey.name, spec))
 		return
 	}
+
 	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&spec)
 	must(err)
 	s.update(actorAdmin, runtimeKey, "", func(o *object) { o.Object["spec"] = content })
@@ -121,11 +128,13 @@ func (s *simulation) newUserActor(name string) actor {
 			snapshot: snapshotKey(name),
 			gang:     key{resource: podGroups, name: name},
 		}
+
 		// Repeating a small subset of the actions covers rare states more often than choosing from all actions each time.
 		subset := []action{pick(random, actions...), pick(random, actions...), pick(random, actions...)}
 		if s.passiveUser {
 			s.createTrainJob(random, name)
 		}
+
 		for s.inFaultPeriod() && sleep(ctx, randomDuration(random, 10*time.Second)) {
 			if s.server.get(t.job) == nil {
 				s.createTrainJob(random, name)
@@ -141,9 +150,12 @@ func (s *simulation) createTrainJob(random *rand.Rand, name string) {
 		builders.Runtime(trainer.TrainingRuntimeKind, runtimeKey.name),
 		builders.Suspend(!s.passiveUser && oneIn(random, 4)),
 		builders.Trainer(trainer.Trainer{NumNodes: new(1 + random.Int32N(maxNodes))}))
+
 	limits := s.randomLimits(random)
 	job.Spec.BackoffLimit = limits.BackoffLimit
-	job.Spec.ActiveDeadlineSeconds, job.Spec.TTLSecondsAfterFinished = limits.ActiveDeadlineSeconds, limits.TTLSecondsAfterFinished
+	job.Spec.ActiveDeadlineSeconds = limits.ActiveDeadlineSeconds
+	job.Spec.TTLSecondsAfterFinished = limits.TTLSecondsAfterFinished
+
 	if s.crowded && oneIn(random, 2) { // Let deadlines coincide.
 		job.Spec.ActiveDeadlineSeconds = new(20 - int64(s.elapsed()/time.Second)%20)
 	}
@@ -153,11 +165,17 @@ func (s *simulation) createTrainJob(random *rand.Rand, name string) {
 	if oneIn(random, 15) {
 		job.Spec.ManagedBy = new(trainer.ManagedByMultiKueue)
 	}
+
 	s.create(actorUser, key{resource: trainJobs, name: name}, job)
 }
 
 // target holds the keys of a TrainJob and its children.
-type target struct{ job, jobSet, snapshot, gang key }
+type target struct {
+	job      key
+	jobSet   key
+	snapshot key
+	gang     key
+}
 
 // action is an operation performed by a user, an administrator or Kueue.
 type action func(s *simulation, random *rand.Rand, t target)
@@ -185,7 +203,9 @@ func (s *simulation) suspend(random *rand.Rand, t target) {
 	}
 }
 
-func (s *simulation) resume(_ *rand.Rand, t target) { s.patch(actorUser, t.job, harness.ResumePatch) }
+func (s *simulation) resume(_ *rand.Rand, t target) {
+	s.patch(actorUser, t.job, harness.ResumePatch)
+}
 
 // evict suspends a running TrainJob and its JobSet as Kueue does, and usually readmits the TrainJob later
 // with a node selector. In between, the user can scale the TrainJob or delete its PodGroup.
@@ -194,12 +214,14 @@ func (s *simulation) evict(random *rand.Rand, t target) {
 		"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"spec":{"nodeSelector":{"zone":"z%d"}}}}}}]}}}}]}}`
 	s.patch(actorKueue, t.job, `{"spec":{"suspend":true,"runtimePatches":null}}`)
 	s.patch(actorKueue, t.jobSet, harness.SuspendPatch)
+
 	if oneIn(random, 2) {
 		s.scale(random, t)
 	}
 	if oneIn(random, 5) {
 		s.delete(actorUser, t.gang, deleteBackground)
 	}
+
 	time.Sleep(randomDuration(random, 4*time.Second))
 	if job := s.server.get(t.job); job != nil && isSuspended(job) && !oneIn(random, 5) {
 		s.patch(actorKueue, t.job, fmt.Sprintf(admit, random.IntN(3)))
@@ -214,6 +236,7 @@ func (s *simulation) scale(random *rand.Rand, t target) {
 		return
 	}
 	s.patch(actorUser, t.job, fmt.Sprintf(patch, 1+random.IntN(maxNodes)))
+
 	if oneIn(random, 2) {
 		time.Sleep(randomDuration(random, 150*time.Millisecond))
 		s.patch(actorUser, t.job, fmt.Sprintf(patch, getNumNodes(job)))
@@ -266,6 +289,7 @@ func (s *simulation) deleteRuntime(random *rand.Rand, t target) {
 			s.delete(actorUser, child, deleteBackground)
 		}
 	}
+
 	if own := forkRand(random); !oneIn(random, 3) {
 		s.afterFunc(randomDuration(random, 3*time.Second), func() { s.applyRuntime(own) })
 	}
@@ -277,6 +301,7 @@ func (s *simulation) createConflict(random *rand.Rand, t target) {
 	if oneIn(random, 2) {
 		s.delete(actorUser, k, deleteBackground)
 	}
+
 	s.create(actorUser, k, &metav1.PartialObjectMetadata{})
 	s.afterFunc(randomDuration(random, 16*time.Second), func() {
 		if getOwnerUID(s.server.get(k)) == "" {
