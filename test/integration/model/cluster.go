@@ -141,7 +141,8 @@ func (s *simulation) updateJobSetStatus(js *jobset.JobSet, job *batchv1.Job) {
 		})
 	}
 
-	switch failed, policy := hasCondition(job, batchv1.JobFailed), js.Spec.FailurePolicy; {
+	failed := hasCondition(job, batchv1.JobFailed)
+	switch policy := js.Spec.FailurePolicy; {
 	case failed && policy != nil && status.Restarts < policy.MaxRestarts:
 		s.count("restarted by JobSet")
 		status.Restarts++

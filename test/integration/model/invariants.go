@@ -165,7 +165,8 @@ func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *ob
 	case resource == trainJobs:
 		job := c.server.trainJob(o)
 		h := c.histories[o.GetUID()]
-		if h.observedFinishedAt.IsZero() && (eventType == watch.Deleted || job.DeletionTimestamp != nil || getOutcome(job) != "") {
+		finished := eventType == watch.Deleted || job.DeletionTimestamp != nil || getOutcome(job) != ""
+		if finished && h.observedFinishedAt.IsZero() {
 			h.observedFinishedAt = time.Now()
 		}
 	}
@@ -199,6 +200,54 @@ func (c *checker) onChange(write change) {
 // record updates the per-TrainJob state after a write.
 func (c *checker) record(write change) {
 	o := write.object()
+	switch write.resource {
+	case runtimes:
+		spec := decode[trainer.TrainingRuntime](c.server, o).Spec
+		c.runPolicies[getPodTemplate(&spec.Template.Spec).Labels[labelRevision]] = spec.RunPolicy
+	case trainJobs:
+		c.recordTrainJob(o)
+	case pods:
+		a := c.attempts[types.UID(o.GetLabels()[jobset.JobSetUIDKey])]
+		if write.before == nil && !a.ended {
+			c.checkNoOverlap(a.history, "pod "+write.name, a.jobSet)
+		}
+		c.recordPod(a, c.server.pod(o))
+	default:
+		c.recordChild(write)
+	}
+}
+
+func (c *checker) recordTrainJob(o *object) {
+	job := c.server.trainJob(o)
+	h := c.histories[job.UID]
+	if h == nil {
+		h = &history{
+			snapshots:      map[types.UID]string{},
+			attempts:       map[int32]*attempt{},
+			misleadingPods: sets.New[string](),
+			blamedNodes:    sets.New[string](),
+		}
+		c.histories[job.UID] = h
+	}
+
+	if h.job == nil || getNumNodes(h.job) != getNumNodes(job) {
+		h.scaledAt = time.Now()
+		h.everScaled = h.job != nil
+	}
+
+	if !isSuspended(o) {
+		h.suspendedAt = time.Time{}
+	} else if h.suspendedAt.IsZero() {
+		h.suspendedAt = time.Now()
+		h.everSuspended = true
+	}
+
+	h.job = job
+}
+
+// recordChild records a write to an object that a TrainJob may own.
+func (c *checker) recordChild(write change) {
+	o := write.object()
 	h := c.histories[getOwnerUID(o)]
 	if write.before != nil {
 		h = c.histories[getOwnerUID(write.before)]
@@ -206,40 +255,6 @@ func (c *checker) record(write change) {
 
 	lost := h != nil && write.actor != actorController && getOwnerUID(write.after) == ""
 	switch {
-	case write.resource == runtimes:
-		spec := decode[trainer.TrainingRuntime](c.server, o).Spec
-		c.runPolicies[getPodTemplate(&spec.Template.Spec).Labels[labelRevision]] = spec.RunPolicy
-	case write.resource == trainJobs:
-		job := c.server.trainJob(o)
-		if h = c.histories[job.UID]; h == nil {
-			h = &history{
-				snapshots:      map[types.UID]string{},
-				attempts:       map[int32]*attempt{},
-				misleadingPods: sets.New[string](),
-				blamedNodes:    sets.New[string](),
-			}
-			c.histories[job.UID] = h
-		}
-
-		if h.job == nil || getNumNodes(h.job) != getNumNodes(job) {
-			h.scaledAt = time.Now()
-			h.everScaled = h.job != nil
-		}
-
-		if !isSuspended(o) {
-			h.suspendedAt = time.Time{}
-		} else if h.suspendedAt.IsZero() {
-			h.suspendedAt = time.Now()
-			h.everSuspended = true
-		}
-
-		h.job = job
-	case write.resource == pods:
-		a := c.attempts[types.UID(o.GetLabels()[jobset.JobSetUIDKey])]
-		if write.before == nil && !a.ended {
-			c.checkNoOverlap(a.history, "pod "+write.name, a.jobSet)
-		}
-		c.recordPod(a, c.server.pod(o))
 	case h == nil:
 	case write.resource == jobSets && write.before == nil:
 		a := &attempt{history: h, jobSet: o.GetUID(), number: getAttemptNumber(c.server.jobSet(o)), createdAt: time.Now()}
@@ -293,13 +308,18 @@ func (c *checker) checkWrite(write change) {
 		return
 	}
 
+	c.checkOwnedWrite(h, write)
+}
+
+// checkOwnedWrite validates a write to a TrainJob, or to an object that it owns.
+func (c *checker) checkOwnedWrite(h *history, write change) {
 	h.writes++
 	limit := maxWrites
 	if c.brokenProgram {
 		limit += maxWritesPerAttempt * int(h.job.Status.Restarts)
 	}
 	if h.writes == limit+1 {
-		c.addViolationf("more than %d writes for TrainJob %s", limit, uid)
+		c.addViolationf("more than %d writes for TrainJob %s", limit, h.job.UID)
 	}
 	if isManagedExternally(h.job) {
 		c.addViolationf("unexpected %s %s: the TrainJob is managed by another controller", write.verb, write.key)
@@ -322,7 +342,10 @@ func (c *checker) checkWrite(write change) {
 		if write.before == nil && len(h.snapshots) > h.removedSnapshots {
 			c.addViolationf("%s was created for a TrainJob that already has a snapshot", write.key)
 		}
-		if write.before != nil && (write.after == nil || !reflect.DeepEqual(write.before.Object["data"], write.after.Object["data"])) {
+		if write.before == nil {
+			return
+		}
+		if write.after == nil || !reflect.DeepEqual(write.before.Object["data"], write.after.Object["data"]) {
 			c.addViolationf("snapshot %s was overwritten or deleted", write.key)
 		}
 	case jobSets:
@@ -401,12 +424,19 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 		c.addViolationf("TrainJob %s has status.lifecycle %s, want %s", after.Name, toJSON(got), toJSON(wantLimits))
 	}
 
-	restartable := wantLimits.BackoffLimit != nil && after.DeletionTimestamp == nil
 	if wantLimits.BackoffLimit != nil {
 		c.checkAttemptStatus(h, after)
 	} else if getCountedFailures(after) > 0 || after.Status.Reason == trainer.ReasonRestarting {
 		c.addViolationf("TrainJob %s has no backoffLimit, but is %s with %s", after.Name, after.Status.Reason, toJSON(after.Status.Recovery))
 	}
+
+	c.checkOutcome(h, after, wantLimits)
+}
+
+// checkOutcome validates a change of the terminal condition.
+func (c *checker) checkOutcome(h *history, after *trainer.TrainJob, limits trainer.LifecycleLimits) {
+	before := h.job
+	restartable := limits.BackoffLimit != nil && after.DeletionTimestamp == nil
 
 	switch outcome := getOutcome(after); {
 	case outcome == getOutcome(before):
@@ -426,7 +456,7 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 			c.addViolationf("TrainJob %s is %s, but no owned JobSet finished with that reason", after.Name, outcome)
 		}
 	default:
-		c.checkDeadlineExceeded(before, wantLimits)
+		c.checkDeadlineExceeded(before, limits)
 	}
 }
 

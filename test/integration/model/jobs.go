@@ -77,18 +77,73 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 	next := job.DeepCopy()
 	status := &next.Status
 	counted := state.countFinishedPods(next, owned)
+	state.conclude(next)
+	finishing := hasCondition(next, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet)
+	occupied := s.deleteExcessPods(next, owned)
 
+	switch {
+	case finishing && *status.Terminating > 0:
+	case hasCondition(job, batchv1.JobFailureTarget):
+		addCondition(next, batchv1.JobFailed, getFailureReason(job))
+	case hasCondition(job, batchv1.JobSuccessCriteriaMet):
+		addCondition(next, batchv1.JobComplete, batchv1.JobReasonCompletionsReached)
+	case finishing:
+	case *job.Spec.Suspend:
+		if !hasCondition(job, batchv1.JobSuspended) {
+			addCondition(next, batchv1.JobSuspended, "JobSuspended")
+		}
+		state.training = nil
+	default:
+		if state.training == nil {
+			state.training = s.newTraining(random, job)
+			status.StartTime = new(metav1.Now().Rfc3339Copy())
+			status.Conditions = nil
+			if state.overQuota {
+				s.afterFunc(randomDuration(random, 10*time.Second), func() { s.recordFailedCreate(job) })
+			}
+		}
+
+		for index := range int(*job.Spec.Completions) {
+			if !state.overQuota && !occupied[index] && state.succeeded[index] == nil {
+				status.Active++
+				s.createPod(ctx, random, job, index, state.training)
+			}
+		}
+	}
+
+	if !equality.Semantic.DeepEqual(status, &job.Status) {
+		// The status shows why pods were deleted only after they have been.
+		sleep(ctx, randomDuration(random, 50*time.Millisecond))
+		modify(s, actorJob, key{resource: jobs, name: job.Name}, func(stored *batchv1.Job) {
+			if stored.UID == job.UID {
+				stored.Status = *status
+			}
+		})
+	}
+
+	s.checker.onJobSynced(next, state.succeeded)
+	for _, pod := range counted {
+		s.untrack(pod)
+	}
+}
+
+// conclude adds the condition that decides the result of a Job, once there is one.
+func (state *jobState) conclude(job *batchv1.Job) {
 	switch {
 	case hasCondition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet):
 	case state.crashed && job.Spec.PodFailurePolicy != nil:
-		addCondition(next, batchv1.JobFailureTarget, batchv1.JobReasonPodFailurePolicy)
-	case state.exceedsBackoffLimit(next):
-		addCondition(next, batchv1.JobFailureTarget, batchv1.JobReasonBackoffLimitExceeded)
-	case state.meetsSuccessCriteria(next):
-		addCondition(next, batchv1.JobSuccessCriteriaMet, batchv1.JobReasonCompletionsReached)
+		addCondition(job, batchv1.JobFailureTarget, batchv1.JobReasonPodFailurePolicy)
+	case state.exceedsBackoffLimit(job):
+		addCondition(job, batchv1.JobFailureTarget, batchv1.JobReasonBackoffLimitExceeded)
+	case state.meetsSuccessCriteria(job):
+		addCondition(job, batchv1.JobSuccessCriteriaMet, batchv1.JobReasonCompletionsReached)
 	}
+}
 
-	finishing := hasCondition(next, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet)
+// deleteExcessPods deletes the pods that a Job no longer wants, and counts the pods in its status. It returns the indexes that
+// must not get a new pod.
+func (s *simulation) deleteExcessPods(job *batchv1.Job, owned []*corev1.Pod) map[int]bool {
+	finishing := hasCondition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet)
 
 	occupied := map[int]bool{}
 	var active, ready, terminating int32
@@ -116,54 +171,11 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 		}
 	}
 
-	switch {
-	case finishing && terminating > 0:
-	case hasCondition(job, batchv1.JobFailureTarget):
-		addCondition(next, batchv1.JobFailed, getFailureReason(job))
-	case hasCondition(job, batchv1.JobSuccessCriteriaMet):
-		addCondition(next, batchv1.JobComplete, batchv1.JobReasonCompletionsReached)
-	case finishing:
-	case *job.Spec.Suspend:
-		if !hasCondition(job, batchv1.JobSuspended) {
-			addCondition(next, batchv1.JobSuspended, "JobSuspended")
-		}
-		state.training = nil
-	default:
-		if state.training == nil {
-			state.training = s.newTraining(random, job)
-			status.StartTime = new(metav1.Now().Rfc3339Copy())
-			status.Conditions = nil
-			if state.overQuota {
-				s.afterFunc(randomDuration(random, 10*time.Second), func() { s.recordFailedCreate(job) })
-			}
-		}
+	job.Status.Active = active
+	job.Status.Ready = &ready
+	job.Status.Terminating = &terminating
 
-		for index := range int(*job.Spec.Completions) {
-			if !state.overQuota && !occupied[index] && state.succeeded[index] == nil {
-				active++
-				s.createPod(ctx, random, job, index, state.training)
-			}
-		}
-	}
-
-	status.Active = active
-	status.Ready = &ready
-	status.Terminating = &terminating
-
-	if !equality.Semantic.DeepEqual(status, &job.Status) {
-		// The status shows why pods were deleted only after they have been.
-		sleep(ctx, randomDuration(random, 50*time.Millisecond))
-		modify(s, actorJob, key{resource: jobs, name: job.Name}, func(stored *batchv1.Job) {
-			if stored.UID == job.UID {
-				stored.Status = *status
-			}
-		})
-	}
-
-	s.checker.onJobSynced(next, state.succeeded)
-	for _, pod := range counted {
-		s.untrack(pod)
-	}
+	return occupied
 }
 
 // countFinishedPods adds the pods that have finished since the last call to the Job's status, and returns them. By default,

@@ -74,7 +74,9 @@ func (c *checker) checkFinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 
 	// After a restart, the controller needs the snapshot to know which gang scheduling API was used. If the snapshot was
 	// deleted, the PodGroup may remain until the TrainJob is deleted.
-	if h := c.histories[job.UID]; c.getChild(podGroups, job) != nil && (h.removedSnapshots == 0 || h.podGroupCreatedByProcess) {
+	h := c.histories[job.UID]
+	knowsAPI := h.removedSnapshots == 0 || h.podGroupCreatedByProcess
+	if knowsAPI && c.getChild(podGroups, job) != nil {
 		c.addViolationf("the PodGroup of finished TrainJob %s was not deleted", job.Name)
 	}
 }
@@ -86,11 +88,40 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		c.addViolationf("TrainJob %s is still %s/%s past its deadline", job.Name, status.State, status.Reason)
 	}
 
-	// blockers lists the valid Pending reasons for this TrainJob.
+	blockers := c.checkSnapshot(job, js)
+	conflicts := func(resource string) bool {
+		return c.server.objects[key{resource: resource, name: job.Name}] != nil && c.getChild(resource, job) == nil
+	}
+	if conflicts(jobSets) || conflicts(podGroups) {
+		blockers = append(blockers, trainer.ReasonJobSetConflict)
+	}
+
+	started := js != nil && !*js.Spec.Suspend
+	switch {
+	case js != nil && terminalCondition(js) != nil:
+		c.addViolationf("TrainJob %s is still %s after its JobSet finished", job.Name, status.State)
+	case js != nil && c.attempts[js.UID].hasSucceeded():
+		c.addViolationf("TrainJob %s is still %s after its training succeeded", job.Name, status.State)
+	case *job.Spec.Suspend:
+		if status.State != trainer.TrainJobSuspended || started {
+			c.addViolationf("suspended TrainJob %s is %s/%s, or its JobSet is running", job.Name, status.State, status.Reason)
+		}
+	case started:
+		c.checkStartedJob(job, js)
+	case status.State != trainer.TrainJobPending || !slices.Contains(blockers, status.Reason):
+		c.addViolationf("TrainJob %s has no running JobSet and is %s/%s, want Pending with one of %v",
+			job.Name, status.State, status.Reason, blockers)
+	case conflicts(podGroups):
+		c.retrying.Insert(job.Name) // PodGroup creation is retried with backoff.
+	}
+}
+
+// checkSnapshot checks that a TrainJob has a snapshot if it can. Otherwise, it returns the valid Pending reasons.
+func (c *checker) checkSnapshot(job *trainer.TrainJob, js *jobset.JobSet) []string {
 	var blockers []string
 	switch snapshot := c.server.objects[snapshotKey(job.Name)]; {
 	case getOwnerUID(snapshot) == job.UID:
-		if status.RuntimeSnapshot == nil || status.RuntimeSnapshot.UID != snapshot.GetUID() {
+		if job.Status.RuntimeSnapshot == nil || job.Status.RuntimeSnapshot.UID != snapshot.GetUID() {
 			c.addViolationf("TrainJob %s does not reference its snapshot in status.runtimeSnapshot", job.Name)
 		}
 	case snapshot == nil && c.server.objects[runtimeKey] != nil:
@@ -101,35 +132,12 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		blockers = append(blockers, trainer.ReasonSnapshotConflict)
 	default:
 		blockers = append(blockers, trainer.ReasonWaitingForRuntime)
-		if status.FirstRunningTime != nil {
+		if job.Status.FirstRunningTime != nil {
 			c.count("runtime, snapshot and JobSet deleted")
 		}
 	}
 
-	conflicts := func(resource string) bool {
-		return c.server.objects[key{resource: resource, name: job.Name}] != nil && c.getChild(resource, job) == nil
-	}
-	if conflicts(jobSets) || conflicts(podGroups) {
-		blockers = append(blockers, trainer.ReasonJobSetConflict)
-	}
-
-	switch {
-	case js != nil && terminalCondition(js) != nil:
-		c.addViolationf("TrainJob %s is still %s after its JobSet finished", job.Name, status.State)
-	case js != nil && c.attempts[js.UID].hasSucceeded():
-		c.addViolationf("TrainJob %s is still %s after its training succeeded", job.Name, status.State)
-	case *job.Spec.Suspend:
-		if status.State != trainer.TrainJobSuspended || (js != nil && !*js.Spec.Suspend) {
-			c.addViolationf("suspended TrainJob %s is %s/%s, or its JobSet is running", job.Name, status.State, status.Reason)
-		}
-	case js != nil && !*js.Spec.Suspend:
-		c.checkStartedJob(job, js)
-	case status.State != trainer.TrainJobPending || !slices.Contains(blockers, status.Reason):
-		c.addViolationf("TrainJob %s has no running JobSet and is %s/%s, want Pending with one of %v",
-			job.Name, status.State, status.Reason, blockers)
-	case conflicts(podGroups):
-		c.retrying.Insert(job.Name) // PodGroup creation is retried with backoff.
-	}
+	return blockers
 }
 
 // checkStartedJob checks a TrainJob whose JobSet is unsuspended and unfinished.
@@ -142,26 +150,7 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 
 	a := c.attempts[js.UID]
 	restartable := getEffectiveLimits(job).BackoffLimit != nil
-	var hasReadyPod, hasLostPod, hasOldPod bool
-	for _, o := range c.server.listLocked(pods) {
-		pod := c.server.pod(o)
-		switch other := c.attempts[types.UID(pod.Labels[jobset.JobSetUIDKey])]; {
-		case isTerminal(pod):
-		case other != a:
-			hasOldPod = hasOldPod || (other.ended && other.history == a.history)
-		case pod.DeletionTimestamp != nil:
-			hasLostPod = true
-		case isReady(pod):
-			hasReadyPod = true
-		}
-	}
-
-	if hasOldPod {
-		service := decode[corev1.Service](c.server, c.server.objects[key{resource: services, name: js.Name}])
-		if service.Spec.Selector[trainer.LabelAttempt] != js.Labels[trainer.LabelAttempt] {
-			c.addViolationf("the Service of TrainJob %s still selects a lost pod of an earlier attempt", job.Name)
-		}
-	}
+	c.checkService(a, js)
 
 	interrupted := slices.ContainsFunc(a.interruptions, c.isObservable)
 	if interrupted && !c.elastic && status.State == trainer.TrainJobRunning {
@@ -171,25 +160,56 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	switch blocker := ptr.Deref(status.BlockedBy, trainer.Blocker{}).Kind; {
 	case a.ended, restartable && a.failing:
 		c.addViolationf("the failed attempt of TrainJob %s was not replaced", job.Name)
-		return
 	case len(a.interruptions) > 0 && !restartable && status.Reason == trainer.ReasonPodInterrupted:
-		return // An interruption overrides the success criteria.
+		// An interruption overrides the success criteria.
 	case !a.succeededAt.IsZero():
 		c.addViolationf("TrainJob %s is still %s after its Job met the success criteria", job.Name, status.State)
-		return
 	case a.failing && blocker != trainer.BlockerKindPod:
 		c.addViolationf("TrainJob %s has blocker %q while its Job waits for a lost pod", job.Name, blocker)
-		return
 	case interrupted && restartable, interrupted && blocker != trainer.BlockerKindPod:
 		c.addViolationf("TrainJob %s was neither restarted nor reported as blocked after its training was interrupted", job.Name)
+	case len(a.interruptions) == 0:
+		c.checkHealthyJob(job, js)
+	}
+}
+
+// listUnfinishedPods returns the pods of an attempt that have not terminated.
+func (c *checker) listUnfinishedPods(a *attempt) []*corev1.Pod {
+	var unfinished []*corev1.Pod
+	for _, o := range c.server.listLocked(pods) {
+		if pod := c.server.pod(o); types.UID(pod.Labels[jobset.JobSetUIDKey]) == a.jobSet && !isTerminal(pod) {
+			unfinished = append(unfinished, pod)
+		}
+	}
+
+	return unfinished
+}
+
+// checkService checks that the host names of an attempt do not resolve to the pods of an earlier one.
+func (c *checker) checkService(a *attempt, js *jobset.JobSet) {
+	hasOldPod := slices.ContainsFunc(a.history.allAttempts, func(other *attempt) bool {
+		return other != a && other.ended && len(c.listUnfinishedPods(other)) > 0
+	})
+	if !hasOldPod {
 		return
-	case len(a.interruptions) > 0:
-		return
-	case hasLostPod:
+	}
+
+	service := decode[corev1.Service](c.server, c.server.objects[key{resource: services, name: js.Name}])
+	if service.Spec.Selector[trainer.LabelAttempt] != js.Labels[trainer.LabelAttempt] {
+		c.addViolationf("the Service of TrainJob %s still selects a lost pod of an earlier attempt", js.Name)
+	}
+}
+
+// checkHealthyJob checks the state and the blocker of a TrainJob whose attempt can still succeed.
+func (c *checker) checkHealthyJob(job *trainer.TrainJob, js *jobset.JobSet) {
+	unfinished := c.listUnfinishedPods(c.attempts[js.UID])
+	if slices.ContainsFunc(unfinished, isLost) {
 		c.count("steady state: lost pod")
 		return
 	}
 
+	status := &job.Status
+	hasReadyPod := slices.ContainsFunc(unfinished, isReady)
 	wantState := trainer.TrainJobRunning
 	wantBlocker := ""
 	switch counts := js.Status.ReplicatedJobsStatus[0]; {

@@ -103,6 +103,18 @@ func (n *network) pickFault(random *rand.Rand, method string) string {
 	return fault
 }
 
+// statusWriteFault returns the fault with which all status writes currently fail, or "".
+func (s *simulation) statusWriteFault() string {
+	switch {
+	case s.inOutage(outageRejected):
+		return faultInternalError
+	case s.inOutage(outageUnavailable), s.statusOutage && s.elapsed() < faultPeriod:
+		return faultUnavailable
+	}
+
+	return ""
+}
+
 // sleep waits for delay. It returns false if the process crashes or the request is canceled first.
 func (n *network) sleep(ctx context.Context, delay time.Duration) bool {
 	select {
@@ -149,14 +161,8 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 
 	k, subresource := parsePath(request.URL.Path)
 	fault := n.pickFault(random, request.Method)
-	if subresource == "status" && n.sim.statusOutage && n.sim.elapsed() < faultPeriod {
-		fault = faultUnavailable
-	}
-	if subresource == "status" && n.sim.inOutage(outageUnavailable) {
-		fault = faultUnavailable
-	}
-	if subresource == "status" && n.sim.inOutage(outageRejected) {
-		fault = faultInternalError
+	if outage := n.sim.statusWriteFault(); subresource == "status" && outage != "" {
+		fault = outage
 	}
 
 	switch fault {

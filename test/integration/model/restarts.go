@@ -55,7 +55,8 @@ func (c *checker) checkRetry(a *attempt, after *trainer.TrainJob) {
 	}
 
 	if got != want {
-		c.addViolationf("TrainJob %s has outcome %q with %d counted failures and backoffLimit %d, want %q", after.Name, got, failures, limit, want)
+		c.addViolationf("TrainJob %s has outcome %q with %d counted failures and backoffLimit %d, want %q",
+			after.Name, got, failures, limit, want)
 	}
 }
 

@@ -252,7 +252,9 @@ func (s *server) update(actor string, k key, subresource string, mutate func(*ob
 
 // checkPreconditions returns a Conflict error if uid or version is set and does not match the stored object.
 func checkPreconditions(k key, stored *object, uid types.UID, version string) error {
-	if (uid != "" && uid != stored.GetUID()) || (version != "" && version != stored.GetResourceVersion()) {
+	replaced := uid != "" && uid != stored.GetUID()
+	modified := version != "" && version != stored.GetResourceVersion()
+	if replaced || modified {
 		return apierrors.NewConflict(k.groupResource(), k.name, errors.New("the object has been modified"))
 	}
 	return nil

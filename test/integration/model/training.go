@@ -150,7 +150,11 @@ func (r *rank) hang(ctx context.Context, kind string, reporter *reporter) {
 	job := r.checker.getOwningTrainJob(r.pod)
 	// The controller cannot distinguish a hung pod from a starting pod unless it has observed the pod as ready.
 	seenReady := job != nil && job.Status.Training != nil && job.Status.Training.ReadyTime.After(r.pod.CreationTimestamp.Time)
-	if job == nil || (kind == podUnready && (r.inFaultPeriod() || !seenReady)) {
+	detectable := job != nil
+	if kind == podUnready {
+		detectable = seenReady && !r.inFaultPeriod()
+	}
+	if !detectable {
 		r.server.mu.Unlock()
 		return
 	}
@@ -187,8 +191,10 @@ func (r *rank) waitForStop(ctx context.Context, kind string, deadline time.Durat
 	}
 
 	// An elastic TrainJob needs only one ready pod.
-	tooFewReady := kind == podUnready && (!r.elastic || getNumNodes(job) == 1)
-	if tooFewReady || (job.Status.LastProgressTime != nil && job.Status.Training != nil) {
+	needsPod := !r.elastic || getNumNodes(job) == 1
+	tooFewReady := kind == podUnready && needsPod
+	hasReported := job.Status.LastProgressTime != nil && job.Status.Training != nil
+	if tooFewReady || hasReported {
 		r.checker.addViolationf("TrainJob %s was not stopped within %v of fault %q in %s",
 			job.Name, time.Since(hungAt).Round(time.Second), kind, r.key)
 	}
