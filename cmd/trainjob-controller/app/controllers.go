@@ -88,7 +88,7 @@ func NewControllers(
 		monitor, progressServer = newProgressMonitor(config, o, endpoint)
 	}
 	jobSetController := jobset.NewController(config, snapshotErrors, progressServer)
-	lifecycleController := lifecycle.NewController(config)
+	lifecycleController := lifecycle.NewController(config, jobSetController.FailedPods)
 	return func(ctx context.Context) {
 		var wg sync.WaitGroup
 		wg.Go(func() { snapshotController.Run(ctx, int(o.SnapshotSyncs)) })

@@ -123,8 +123,8 @@ func startControllers(f *ct.Fixture) {
 	quietly := func(run func(context.Context, int)) func(context.Context) {
 		return func(ctx context.Context) { run(klog.NewContext(ctx, klog.Logger{}), 1) }
 	}
-	f.Start(quietly(snapshots.Run), quietly(jobsetcontroller.NewController(f.Config, snapshotErrors, nil).Run),
-		quietly(lifecycle.NewController(f.Config).Run))
+	jobSets := jobsetcontroller.NewController(f.Config, snapshotErrors, nil)
+	f.Start(quietly(snapshots.Run), quietly(jobSets.Run), quietly(lifecycle.NewController(f.Config, jobSets.FailedPods).Run))
 }
 
 // randomState runs the controllers through some random changes, and then makes more that they cannot act on.

@@ -74,6 +74,12 @@ func (c *Controller) retainFailedPod(pod *podinfo.Pod) {
 	})
 }
 
+// FailedPods returns the versions of a TrainJob's pods whose failures its status does not reflect yet. The pods may be gone.
+// The caller must not modify the result.
+func (c *Controller) FailedPods(job *trainer.TrainJob) []*podinfo.Pod {
+	return c.state.Get(job).failedPods
+}
+
 // forgetFailedPods drops the retained pods that a sync has evaluated. The status must be up to date.
 func (c *Controller) forgetFailedPods(o *observation) {
 	if len(o.state.failedPods) == 0 {

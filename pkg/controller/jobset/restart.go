@@ -9,9 +9,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/tools/pager"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -66,16 +64,13 @@ func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observe
 	if js.UID != o.jobSet.UID {
 		return controller.ErrStale
 	}
-	jobs, pods, err := c.listJobsAndPods(ctx, o.job, "")
+	live, err := c.GetLiveChildren(ctx, o.job, js)
 	if err != nil {
 		return err
 	}
-	live := podinfo.Children{
-		Jobs: slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID != js.UID }),
-		Pods: slices.DeleteFunc(pods, func(pod *podinfo.Pod) bool { return pod.JobSetUID != js.UID }),
-		// The cached pods may have been deleted since, so their failures remain evidence.
-		FailedPods: slices.Concat(c.state.Get(o.job).failedPods, o.children.Pods),
-	}
+
+	// The cached pods may have been deleted since, so their failures remain evidence.
+	live.FailedPods = slices.Concat(o.children.Pods, c.FailedPods(o.job))
 	c.observeAttempt(o, js, live, observed)
 	if observed.Decision.Action == trainjob.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {
 		return controller.ErrStale
@@ -86,7 +81,7 @@ func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observe
 // confirmPreviousAttemptStopped returns a Stale error unless the API server shows that the previous attempt can neither run
 // nor create a pod. The cache may lack a pod that a Job created just before it was deleted.
 func (c *Controller) confirmPreviousAttemptStopped(ctx context.Context, o *observation) error {
-	jobs, pods, err := c.listJobsAndPods(ctx, o.job, "status.phase!=Succeeded,status.phase!=Failed")
+	jobs, pods, err := c.ListJobsAndPods(ctx, o.job, "status.phase!=Succeeded,status.phase!=Failed")
 	if err != nil {
 		return err
 	}
@@ -99,49 +94,6 @@ func (c *Controller) confirmPreviousAttemptStopped(ctx context.Context, o *obser
 		return controller.ErrStale
 	}
 	return nil
-}
-
-// listJobsAndPods reads the Jobs and pods of all JobSets that had the TrainJob's name from the API server. It reads the Jobs
-// first, so that the pods show everything that the Jobs have concluded from. podFields is a field selector for the pods, or "".
-func (c *Controller) listJobsAndPods(
-	ctx context.Context, job *trainer.TrainJob, podFields string,
-) ([]*podinfo.Job, []*podinfo.Pod, error) {
-	options := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + job.Name}
-	jobs, err := listInPages(ctx, c.KubeClient.BatchV1().Jobs(job.Namespace).List, options, podinfo.FromJob)
-	if err != nil {
-		return nil, nil, fmt.Errorf("failed to list Jobs: %w", err)
-	}
-
-	options.FieldSelector = podFields
-	pods, err := listInPages(ctx, c.KubeClient.CoreV1().Pods(job.Namespace).List, options, podinfo.FromPod)
-	if err != nil {
-		return nil, nil, fmt.Errorf("failed to list pods: %w", err)
-	}
-
-	return jobs, pods, nil
-}
-
-// listPageSize is the number of full objects in one response to a live list.
-const listPageSize = 100
-
-// listInPages calls the List method of a generated client for one page at a time, and returns the trimmed items.
-func listInPages[List, Item runtime.Object, Trimmed any](
-	ctx context.Context, list func(context.Context, metav1.ListOptions) (List, error), options metav1.ListOptions, trim func(Item) Trimmed,
-) ([]Trimmed, error) {
-	pages := pager.ListPager{
-		PageSize: listPageSize,
-		PageFn: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			return list(ctx, options)
-		},
-	}
-
-	var items []Trimmed
-	err := pages.EachListItemWithAlloc(ctx, options, func(obj runtime.Object) error {
-		items = append(items, trim(obj.(Item)))
-		return nil
-	})
-
-	return items, err
 }
 
 // deleteEndedJobSet deletes the JobSet of an attempt that the status has counted.

@@ -31,6 +31,7 @@ type Controller struct {
 	controller.Config
 	deadlineQueue *controller.Queue
 	ttlQueue      *controller.Queue
+	failedPods    FailedPodsFunc
 	// deletedJobSets holds the UIDs of recently deleted JobSets, which can still be in the cache.
 	deletedJobSets *lru.Cache
 }
@@ -38,10 +39,13 @@ type Controller struct {
 // maxDeletedJobSets limits Controller.deletedJobSets. An evicted entry can only cause a redundant request.
 const maxDeletedJobSets = 1024
 
+// FailedPodsFunc returns the versions of a TrainJob's pods whose failures its status does not reflect yet.
+type FailedPodsFunc func(*trainer.TrainJob) []*podinfo.Pod
+
 // NewController returns a lifecycle controller.
-func NewController(config controller.Config) *Controller {
+func NewController(config controller.Config, failedPods FailedPodsFunc) *Controller {
 	config.Clock = wallClock{config.Clock}
-	c := &Controller{Config: config, deletedJobSets: lru.New(maxDeletedJobSets)}
+	c := &Controller{Config: config, failedPods: failedPods, deletedJobSets: lru.New(maxDeletedJobSets)}
 	c.deadlineQueue = controller.NewQueue(metrics.QueueDeadline, &c.Config, c.syncDeadline)
 	c.ttlQueue = controller.NewQueue(metrics.QueueTTL, &c.Config, c.syncTTL)
 	return c
@@ -109,12 +113,11 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 }
 
 // observe returns the inputs of the status. js is the JobSet that the TrainJob controls, or nil.
-func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, now time.Time) trainjob.Observed {
+func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, now time.Time) trainjob.Observed {
 	observed := trainjob.Observed{DeadlineFrom: c.DeadlineFrom}
 	if trainjob.UsesExternalRuntime(job) {
 		return observed
 	}
-	children := c.Informers.Children(job, js)
 	observed.JobSet = js
 	observed.Pods, _ = podinfo.Summarize(job, js, children, now)
 	observed.Decision = recovery.Decide(recovery.Input{Job: job, JobSet: js, Children: children, Now: now})
@@ -144,7 +147,13 @@ func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob,
 			js = live
 		}
 	}
-	observed := c.observe(job, js, now)
+
+	children, err := c.getChildren(ctx, job, js)
+	if err != nil {
+		return err
+	}
+
+	observed := c.observe(job, js, children, now)
 	observed.Failure = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: c.deadlineMessage(job, js, now)}
 	next := trainjob.Next(job, observed, now)
 	if _, err := c.WriteStatus(ctx, job, next, observed); err != nil {
@@ -161,6 +170,44 @@ func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob,
 		return c.deleteJobSet(ctx, js)
 	}
 	return nil
+}
+
+// getChildren returns the Jobs and pods that decide whether training has succeeded. js is the live JobSet, or nil.
+func (c *Controller) getChildren(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) (podinfo.Children, error) {
+	cached := c.Informers.Children(job, js)
+	children := cached
+
+	cachedSuccess := slices.ContainsFunc(cached.Jobs, func(job *podinfo.Job) bool { return job.SuccessCriteriaMet })
+	mayHaveSucceeded := cachedSuccess || hasInactiveJob(js)
+	if js != nil && mayHaveSucceeded {
+		var err error
+		if children, err = c.GetLiveChildren(ctx, job, js); err != nil {
+			return podinfo.Children{}, err
+		}
+	}
+
+	// A pod that is gone can still show that training was interrupted.
+	children.FailedPods = slices.Concat(cached.Pods, c.failedPods(job))
+
+	return children, nil
+}
+
+// hasInactiveJob reports whether a JobSet counts a Job without active pods. That is all that it shows of a Job that has met
+// its success criteria, until the Job's other pods have terminated. js may be nil.
+func hasInactiveJob(js *jobset.JobSet) bool {
+	if js == nil || len(js.Status.ReplicatedJobsStatus) == 0 {
+		return false
+	}
+
+	var inactive int32
+	for i := range js.Spec.ReplicatedJobs {
+		inactive += js.Spec.ReplicatedJobs[i].Replicas
+	}
+	for _, status := range js.Status.ReplicatedJobsStatus {
+		inactive -= status.Active
+	}
+
+	return inactive > 0
 }
 
 // deleteJobSet deletes a JobSet unless it has changed, because it may have finished. A change enqueues the TrainJob again.

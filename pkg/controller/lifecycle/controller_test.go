@@ -15,6 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
@@ -41,11 +42,13 @@ type fixture struct {
 
 func runWithFixture(t *testing.T, name string, test func(*testing.T, *fixture)) {
 	ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
-		c := NewController(f.Config)
+		c := NewController(f.Config, noFailedPods)
 		f.ShutDownOnCleanup(c.deadlineQueue, c.ttlQueue)
 		test(t, &fixture{Fixture: f, c: c})
 	})
 }
+
+func noFailedPods(*trainer.TrainJob) []*podinfo.Pod { return nil }
 
 func (f *fixture) job() *trainer.TrainJob { return ct.Live(f.Fixture, builders.TrainJob("a")) }
 
@@ -319,7 +322,7 @@ func TestSyncTTL(t *testing.T) {
 }
 
 func TestWallClockTimers(t *testing.T) {
-	c := NewController(controller.Config{Clock: clock.RealClock{}})
+	c := NewController(controller.Config{Clock: clock.RealClock{}}, noFailedPods)
 	t.Cleanup(func() {
 		c.deadlineQueue.Run(t.Context(), 0)
 		c.ttlQueue.Run(t.Context(), 0)

@@ -2,6 +2,7 @@ package model
 
 import (
 	"testing"
+	"time"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/harness"
@@ -16,6 +17,7 @@ var (
 
 	restartedOnce   = result{state: trainer.TrainJobRunning, reason: trainer.ReasonPodsReady, restarts: 1}
 	completed       = result{state: trainer.TrainJobComplete, reason: "AllJobsCompleted"}
+	expired         = result{state: trainer.TrainJobFailed, reason: trainer.ReasonDeadlineExceeded}
 	waitsForLostPod = result{state: trainer.TrainJobPending, reason: trainer.ReasonPodStuckTerminating}
 )
 
@@ -146,5 +148,45 @@ func TestUnobservedInterruptionBeforeResume(t *testing.T) {
 		s.settle()
 		s.patch(actorKueue, scriptedJob, harness.ResumePatch)
 		s.startController()
+	})
+}
+
+func TestDeadlineWithStaleCaches(t *testing.T) {
+	t.Run("the Job has succeeded", func(t *testing.T) {
+		runScript(t, waitingElasticJob, completed, func(s *script) {
+			s.deadlineSeconds = new(int64(20))
+			s.startTrainJob(2)
+
+			resume := s.stallWatch(jobs)
+			s.exit(s.pod(0), 0)
+			time.Sleep(20 * time.Second)
+			resume()
+		})
+	})
+
+	t.Run("the interrupted pod is not cached", func(t *testing.T) {
+		runScript(t, settings{restartedBy: actorController, elastic: true, handlesSIGTERM: true}, expired, func(s *script) {
+			s.deadlineSeconds = new(int64(20))
+			resume := s.stallWatch(pods)
+			s.startTrainJob(2)
+
+			s.inject(s.pod(0), nodeShutDown)
+			time.Sleep(20 * time.Second)
+			resume()
+		})
+	})
+
+	t.Run("the interrupted pod is gone, but not in the status", func(t *testing.T) {
+		settings := waitingJob
+		settings.statusOutage = true
+
+		runScript(t, settings, expired, func(s *script) {
+			s.deadlineSeconds = new(int64(30))
+			s.startTrainJob(1)
+
+			pod := s.pod(0)
+			s.inject(pod, podEvicted)
+			s.exit(pod, 0)
+		})
 	})
 }

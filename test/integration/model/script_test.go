@@ -24,6 +24,8 @@ type script struct {
 	t      *testing.T
 	ctx    context.Context
 	random *rand.Rand
+	// deadlineSeconds is the activeDeadlineSeconds of the TrainJob that startTrainJob creates, or nil.
+	deadlineSeconds *int64
 	// crashController stops the current controller process.
 	crashController func()
 }
@@ -102,6 +104,7 @@ func (s *script) startTrainJob(nodes int32) {
 		builders.Runtime(trainer.TrainingRuntimeKind, runtimeKey.name),
 		builders.Suspend(false),
 		builders.Trainer(trainer.Trainer{NumNodes: &nodes}))
+	job.Spec.ActiveDeadlineSeconds = s.deadlineSeconds
 	if s.restartedBy == actorController {
 		job.Spec.BackoffLimit = new(int32(0))
 	}

@@ -1,0 +1,71 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/tools/pager"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+// GetLiveChildren reads the Jobs and pods of a TrainJob's JobSet from the API server.
+func (c *Config) GetLiveChildren(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) (podinfo.Children, error) {
+	jobs, pods, err := c.ListJobsAndPods(ctx, job, "")
+	if err != nil {
+		return podinfo.Children{}, err
+	}
+
+	return podinfo.Children{
+		Jobs: slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID != js.UID }),
+		Pods: slices.DeleteFunc(pods, func(pod *podinfo.Pod) bool { return pod.JobSetUID != js.UID }),
+	}, nil
+}
+
+// ListJobsAndPods reads the Jobs and pods of all JobSets that had the TrainJob's name from the API server. It reads the Jobs
+// first, so that the pods show everything that the Jobs have concluded from. podFields is a field selector for the pods, or "".
+func (c *Config) ListJobsAndPods(
+	ctx context.Context, job *trainer.TrainJob, podFields string,
+) ([]*podinfo.Job, []*podinfo.Pod, error) {
+	options := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + job.Name}
+	jobs, err := listInPages(ctx, c.KubeClient.BatchV1().Jobs(job.Namespace).List, options, podinfo.FromJob)
+	if err != nil {
+		return nil, nil, fmt.Errorf("failed to list Jobs: %w", err)
+	}
+
+	options.FieldSelector = podFields
+	pods, err := listInPages(ctx, c.KubeClient.CoreV1().Pods(job.Namespace).List, options, podinfo.FromPod)
+	if err != nil {
+		return nil, nil, fmt.Errorf("failed to list pods: %w", err)
+	}
+
+	return jobs, pods, nil
+}
+
+// listPageSize is the number of full objects in one response to a live list.
+const listPageSize = 100
+
+// listInPages calls the List method of a generated client for one page at a time, and returns the trimmed items.
+func listInPages[List, Item runtime.Object, Trimmed any](
+	ctx context.Context, list func(context.Context, metav1.ListOptions) (List, error), options metav1.ListOptions, trim func(Item) Trimmed,
+) ([]Trimmed, error) {
+	pages := pager.ListPager{
+		PageSize: listPageSize,
+		PageFn: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+			return list(ctx, options)
+		},
+	}
+
+	var items []Trimmed
+	err := pages.EachListItemWithAlloc(ctx, options, func(obj runtime.Object) error {
+		items = append(items, trim(obj.(Item)))
+		return nil
+	})
+
+	return items, err
+}
