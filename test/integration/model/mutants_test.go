@@ -34,11 +34,14 @@ const (
 	decideFile    = "controller/jobset/decide.go"
 	handlersFile  = "controller/jobset/controller.go"
 	syncFile      = "controller/jobset/sync.go"
+	statusFile    = "controller/jobset/status.go"
 	gangFile      = "controller/gang/gang.go"
 	lifecycleFile = "controller/lifecycle/controller.go"
 	configFile    = "controller/config.go"
 	restartFile   = "controller/jobset/restart.go"
 	causeFile     = "trainjob/recovery/cause.go"
+	deletionsFile = "trainjob/recovery/deletions.go"
+	policyFile    = "trainjob/recovery/policy.go"
 	endingFile    = "trainjob/recovery/ending.go"
 	recoveryFile  = "trainjob/recovery/decide.go"
 	stallFile     = "trainjob/recovery/stall.go"
@@ -48,9 +51,9 @@ const (
 var mutants = []mutant{{
 	name: "JobSet is built from a previous TrainJob's snapshot",
 	edits: []edit{{
-		file: syncFile,
-		old:  `trainjob.GetOwnership(job, cm) == trainjob.Owned`,
-		new:  `(OLD || MUTANT && trainjob.GetOwnership(job, cm) == trainjob.OwnedByDeletedTrainJob)`,
+		file: "controller/informers/informers.go",
+		old:  `trainjob.GetOwnership(job, cm) != trainjob.Owned`,
+		new:  `OLD && !(MUTANT && trainjob.GetOwnership(job, cm) == trainjob.OwnedByDeletedTrainJob)`,
 	}},
 	violation: "not in any snapshot owned by the TrainJob",
 }, {
@@ -103,14 +106,14 @@ var mutants = []mutant{{
 	violation: "past its deadline",
 }, {
 	name:      "no requeue after a pod's grace period",
-	edits:     []edit{{file: syncFile, old: `action, requeueAfter := decide(o)`, new: `OLD; if MUTANT { requeueAfter = 0 }`}},
+	edits:     []edit{{file: syncFile, old: `action, actionDelay := decide(o)`, new: `OLD; if MUTANT { actionDelay = 0 }`}},
 	violation: "has no running JobSet",
 }, {
 	name: "no requeue for a deferred status update",
 	edits: []edit{{
 		file: syncFile,
-		old:  `statusAfter, statusErr := c.updateStatus(ctx, o, err)`,
-		new:  `OLD; if MUTANT { statusAfter = 0 }`,
+		old:  `statusDelay, statusErr := c.updateStatus(ctx, o, reasonErr)`,
+		new:  `OLD; if MUTANT { statusDelay = 0 }`,
 	}},
 	violation: "with blocker|has jobsStatus",
 }, {
@@ -121,8 +124,8 @@ var mutants = []mutant{{
 	name: "the status is not updated after both the snapshot and the JobSet are deleted",
 	edits: []edit{{
 		file: syncFile,
-		old:  `o.snapshotErr == nil &&`,
-		new:  `(MUTANT && job.Status.StartTime != nil || o.snapshotErr == nil) &&`,
+		old:  `o.snapshotErr == nil`,
+		new:  `(MUTANT && o.job.Status.StartTime != nil || OLD)`,
 	}},
 	violation: "is Running/PodsReady, want Pending",
 }, {
@@ -134,7 +137,7 @@ var mutants = []mutant{{
 	edits: []edit{{
 		file: syncFile,
 		old:  `c.warnIgnoredChanges(o)`,
-		new:  `OLD; if MUTANT && job.Status.BlockedBy != nil { _ = c.ConfirmTrainJob(ctx, job); requeueAfter = 30 * time.Second }`,
+		new:  `OLD; if MUTANT && o.job.Status.BlockedBy != nil { _ = c.ConfirmTrainJob(ctx, o.job); actionDelay = 30 * time.Second }`,
 	}},
 	violation: "request in steady state",
 }, {
@@ -148,7 +151,7 @@ var mutants = []mutant{{
 }, {
 	name: "a JobSet is created for a TrainJob that is being deleted",
 	edits: []edit{
-		{file: decideFile, old: `trainjob.IsBeingDeleted(job)`, new: `OLD && !MUTANT`},
+		{file: decideFile, old: `o.isBeingDeleted()`, new: `OLD && !MUTANT`},
 		{file: configFile, old: `trainjob.IsBeingDeleted(live)`, new: `OLD && !MUTANT`},
 	},
 	violation: "finished or deleted TrainJob",
@@ -160,7 +163,7 @@ var mutants = []mutant{{
 			old:  `if !trainjob.JobSetSuspended(js) {`,
 			new:  `OLD if MUTANT && desired > 0 && job.Status.Resources.NumNodes != nil { current = *job.Status.Resources.NumNodes }`,
 		},
-		{file: decideFile, old: `return &current, elastic`, new: `if MUTANT && reasonErr == nil { current = desired }; OLD`},
+		{file: statusFile, old: `return &current, elastic`, new: `if MUTANT && reasonErr == nil { _, current = nodeCounts(o) }; OLD`},
 	},
 	violation: "nodes, but its JobSet has",
 }, {
@@ -175,8 +178,8 @@ var mutants = []mutant{{
 	name: "the PodGroup is not deleted",
 	edits: []edit{{
 		file: syncFile,
-		old:  `return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o),`,
-		new:  `if MUTANT { return requeueAfter, err }; OLD`,
+		old:  `gangErr := c.deleteGangResources(ctx, o)`,
+		new:  `if MUTANT { return requeueAfter, statusErr }; OLD`,
 	}},
 	violation: "PodGroup of finished TrainJob",
 }, {
@@ -209,7 +212,7 @@ var mutants = []mutant{{
 	violation: "healthy",
 }, {
 	name:      "the progress deadline is enforced while status updates are rejected",
-	edits:     []edit{{file: syncFile, old: `controller.Classify(err) == controller.Permanent`, new: `OLD && !MUTANT`}},
+	edits:     []edit{{file: statusFile, old: `controller.Classify(err) == controller.Permanent`, new: `OLD && !MUTANT`}},
 	violation: "healthy",
 }, {
 	name: "the progress deadline is measured from a previous attempt's report",
@@ -231,13 +234,13 @@ var mutants = []mutant{{
 	name: "the progress monitor does not recover from an outage",
 	edits: []edit{{
 		file: "progress/monitor.go",
-		old:  `m.lastSuccess, m.failures = now, 0`,
-		new:  `if !MUTANT || m.failures == 0 { OLD }`,
+		old:  `m.lastSuccess = now`,
+		new:  `if MUTANT && m.failures > 0 { return }; OLD`,
 	}},
 	violation: "was not stopped",
 }, {
 	name:      "an attempt is ended without live reads",
-	edits:     []edit{{file: syncFile, old: `needsConfirmation(job, next, observed)`, new: `OLD && !MUTANT`}},
+	edits:     []edit{{file: statusFile, old: `needsConfirmation(o.job, next, observed)`, new: `OLD && !MUTANT`}},
 	violation: "healthy attempt|successful attempt|was counted|not counted|training was interrupted",
 }, {
 	name: "the JobSet is created from a status that precedes a restart",
@@ -245,7 +248,7 @@ var mutants = []mutant{{
 		{file: configFile, old: `live.Status.Restarts != cached.Status.Restarts`, new: `OLD && !MUTANT`},
 		// Deleting the JobSet right after the status write is safe by itself, and makes the race frequent.
 		{
-			file: syncFile,
+			file: statusFile,
 			old:  `case changed:`,
 			new:  `OLD if MUTANT && observed.Decision.Action == trainjob.ActionRestart { _ = c.deleteEndedJobSet(ctx, o.jobSet) }`,
 		},
@@ -258,7 +261,7 @@ var mutants = []mutant{{
 }, {
 	name: "the JobSet is deleted before the restart is recorded",
 	edits: []edit{{
-		file: syncFile,
+		file: statusFile,
 		old:  `if err := c.writeStatus(ctx, o, next, observed)`,
 		new:  `if MUTANT && observed.Decision.Action == trainjob.ActionRestart { _ = c.deleteEndedJobSet(ctx, o.jobSet) }; OLD`,
 	}},
@@ -285,15 +288,15 @@ var mutants = []mutant{{
 	violation: "Complete, but its training was interrupted",
 }, {
 	name:      "removed pods are not considered as the cause",
-	edits:     []edit{{file: handlersFile, old: `similar < maxFailedPodsPerKind`, new: `OLD && !MUTANT`}},
+	edits:     []edit{{file: "controller/jobset/failedpods.go", old: `similar < maxFailedPodsPerKind`, new: `OLD && !MUTANT`}},
 	violation: "was counted|training was interrupted",
 }, {
 	name:      "the deletions of a failing Job are disruptions",
-	edits:     []edit{{file: causeFile, old: `!isDeletion(f) || f.Attempt != a.number`, new: `MUTANT || OLD`}},
+	edits:     []edit{{file: deletionsFile, old: `!isDeletion(f) || f.Attempt != a.number`, new: `MUTANT || OLD`}},
 	violation: "was not counted",
 }, {
 	name:      "the deletions of a suspension are disruptions",
-	edits:     []edit{{file: causeFile, old: `a.stoppedOnRequest(pod, job)`, new: `OLD && !MUTANT`}},
+	edits:     []edit{{file: deletionsFile, old: `a.stoppedOnRequest(pod, job)`, new: `OLD && !MUTANT`}},
 	violation: "healthy attempt",
 }, {
 	name: "a TrainJob without a backoffLimit is failed because of a lost pod",
@@ -307,6 +310,34 @@ var mutants = []mutant{{
 	name:      "lost pods stay in the Service",
 	edits:     []edit{{file: restartFile, old: `len(o.children.OldPods) == 0`, new: `OLD || MUTANT`}},
 	violation: "still selects a lost pod",
+}, {
+	name:      "a slow pod excuses an exception",
+	edits:     []edit{{file: causeFile, old: `!trainjob.IsOwnError(err) && !isNodeFault(err)`, new: `MUTANT || OLD`}},
+	violation: "broken program was restarted",
+}, {
+	name:      "a node that is down does not excuse an exception",
+	edits:     []edit{{file: causeFile, old: `return !trainjob.IsOwnError(err) ||`, new: `OLD !MUTANT &&`}},
+	violation: "against a correct program",
+}, {
+	name:      "a node is excluded after one fault",
+	edits:     []edit{{file: policyFile, old: `slices.Contains(recovery.FaultyNodes, fault.Node)`, new: `OLD || MUTANT`}},
+	violation: "excluded after faults in 1 attempts",
+}, {
+	name:      "loops of disruptions have no backoff",
+	edits:     []edit{{file: policyFile, old: `ran < disruptionLoopThreshold`, new: `OLD && !MUTANT`}},
+	violation: "has a backoff of",
+}, {
+	name:      "the last attempt is not recorded",
+	edits:     []edit{{file: "trainjob/record.go", old: `|| cause == nil`, new: `OLD || MUTANT && decision.Action == ActionFail`}},
+	violation: "not recorded once",
+}, {
+	name: "the trimmed attempts of a finished TrainJob are written back",
+	edits: []edit{{
+		file: "trainjob/patch.go",
+		old:  `patch := mergePatch(before, after)`,
+		new:  `OLD; if MUTANT { patch.(map[string]any)["attempts"] = next.Attempts }`,
+	}},
+	violation: "not recorded once",
 }}
 
 // injectMutants applies all mutants and returns the contents of the changed and new files, keyed by path.
