@@ -372,8 +372,10 @@ func (a *attempt) withoutSharedFaults(failures []*trainer.Failure) []*trainer.Fa
 	positions := sets.New[position]()
 	nodes := sets.New[string]()
 	for _, f := range filter(failures, isSame) {
-		positions.Insert(positionOf(f))
-		nodes.Insert(f.Node)
+		if !a.removedByScaleDown(positionOf(f).index) {
+			positions.Insert(positionOf(f))
+			nodes.Insert(f.Node)
+		}
 	}
 	if nodes.Len() < 2 || positions.Len() < int(*a.status.Resources.NumNodes) {
 		return failures

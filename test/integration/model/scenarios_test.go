@@ -190,3 +190,21 @@ func TestDeadlineWithStaleCaches(t *testing.T) {
 		})
 	})
 }
+
+// Two faulty nodes are not all nodes just because the TrainJob has shrunk to two pods.
+func TestScaleDownAfterNodeFaults(t *testing.T) {
+	runScript(t, waitingElasticJob, restartedOnce, func(s *script) {
+		s.startTrainJob(3)
+		host := s.pod(0)
+		s.crashController()
+
+		faulty := s.pod(1)
+		faulty.injectFault(s.ctx, gpuFailed, faulty.newReporter())
+		s.inject(s.pod(2), gpuFailed)
+
+		s.patch(actorUser, scriptedJob, `{"spec":{"trainer":{"numNodes":2}}}`)
+		s.startController()
+		s.settle()
+		s.exit(host, 143)
+	})
+}
