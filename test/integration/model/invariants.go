@@ -408,6 +408,7 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	}
 
 	c.checkNoFalsePositive(h, after)
+	c.checkRecords(before, after)
 
 	// The runtime's defaults are applied only once, when the first snapshot is recorded.
 	wantLimits := getEffectiveLimits(before)

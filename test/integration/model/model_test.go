@@ -52,6 +52,7 @@ var requiredCases = []string{
 	"runPolicy deadline exceeded", "runtime, snapshot and JobSet deleted",
 	"steady state: Pending", "steady state: Running",
 	"succeeded pod is evicted", "error excused", "node avoided", "failed by podFailurePolicy",
+	"attempt recorded", "record dropped", "finished TrainJob with records updated",
 	"suspected: PodLost", "suspected: PodNotStarted", "restarted without waiting for the grace period",
 	"correct program excused: Disruption", "correct program excused: SuspectedDisruption", "correct program excused: NodeFault",
 	"broken program failed: slowPods=true workerHook=true", "broken program failed: slowPods=true workerHook=false",

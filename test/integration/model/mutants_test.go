@@ -124,8 +124,8 @@ var mutants = []mutant{{
 	name: "the status is not updated after both the snapshot and the JobSet are deleted",
 	edits: []edit{{
 		file: syncFile,
-		old:  `o.snapshotErr == nil`,
-		new:  `(MUTANT && o.job.Status.StartTime != nil || OLD)`,
+		old:  `o.snapshot == nil && o.snapshotErr == nil`,
+		new:  `OLD || MUTANT && o.snapshot == nil && o.job.Status.StartTime != nil`,
 	}},
 	violation: "is Running/PodsReady, want Pending",
 }, {
