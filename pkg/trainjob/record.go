@@ -51,7 +51,10 @@ func recordAttempt(current, next *trainer.TrainJobStatus, observed Observed, now
 	if record.StartTime.Before(current.ResumeTime) {
 		record.StartTime = *current.ResumeTime
 	}
-	if training := current.Training; training != nil && training.Attempt == record.Attempt {
+
+	// status.training can describe earlier pods of the same attempt, if the JobSet was recreated.
+	training := current.Training
+	if training != nil && training.Attempt == record.Attempt && !training.ReadyTime.Before(&record.StartTime) {
 		record.ReadyTime = new(training.ReadyTime)
 	}
 	if decision.ExcusedError != nil {
