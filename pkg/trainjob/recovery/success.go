@@ -109,7 +109,7 @@ func (a *attempt) complete() trainjob.Decision {
 
 	// Keep an interruption in the status even if its Job has not counted it yet, so that the caller reads the Jobs live.
 	wait := trainjob.Decision{LastFailure: first(a.currentFailures(), a.isInterruption), Recovery: a.status.Recovery}
-	wait.Succeeded = wait.LastFailure == nil && !slices.ContainsFunc(a.pods, a.hasUnknownResult)
+	wait.Succeeded = !slices.ContainsFunc(a.pods, a.hasUnknownResult)
 
 	jobSetFinished := trainjob.JobSetFinishedCondition(a.JobSet) != nil
 	suspended := trainjob.IsSuspended(a.Job) || trainjob.JobSetSuspended(a.JobSet)
