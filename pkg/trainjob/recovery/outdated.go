@@ -22,7 +22,17 @@ func (a *attempt) stillAffectsTrainJob(f *trainer.Failure) bool {
 		return false // The pod will never have a replacement.
 	}
 
-	return !trainjob.IsFailureOutdated(f, a.status, a.JobSet) || a.cannotBeReplaced(f)
+	return !trainjob.IsFailureOutdated(f, a.status, a.JobSet) || a.cannotBeReplaced(f) || a.mayHaveFailedJob(f)
+}
+
+// mayHaveFailedJob reports whether a pod's error directly preceded the failure of a Job. The TrainJob has not recovered from
+// such an error, even if its timestamp is no later than that of a pod that has been replaced.
+func (a *attempt) mayHaveFailedJob(f *trainer.Failure) bool {
+	if a.firstFailedJob == nil || isEvent(f) || a.findPod(f.Pod) == nil {
+		return false
+	}
+
+	return a.firstFailedJob.FailedAt.Sub(f.Time.Time) <= podinfo.MaxClockSkew
 }
 
 // cannotBeReplaced reports whether a Job does not see a pod's failure, because the pod succeeded after the kubelet stopped it,
