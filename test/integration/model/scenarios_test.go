@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -164,6 +167,21 @@ func TestDeadlineWithStaleCaches(t *testing.T) {
 		})
 	})
 
+	t.Run("the replacement of a lost pod has succeeded and is gone", func(t *testing.T) {
+		runScript(t, settings{elastic: true, podRetries: 1}, completed, func(s *script) {
+			s.deadlineSeconds = new(int64(30))
+			s.startTrainJob(1)
+
+			resume := s.stallWatch(pods)
+			s.loseNode(s.pod(0))
+			replacement := s.pod(0)
+			s.exit(replacement, 0)
+			replacement.drain()
+			time.Sleep(20 * time.Second)
+			resume()
+		})
+	})
+
 	t.Run("the interrupted pod is not cached", func(t *testing.T) {
 		runScript(t, settings{restartedBy: actorController, elastic: true, handlesSIGTERM: true}, expired, func(s *script) {
 			s.deadlineSeconds = new(int64(20))
@@ -206,5 +224,41 @@ func TestScaleDownAfterNodeFaults(t *testing.T) {
 		s.startController()
 		s.settle()
 		s.exit(host, 143)
+	})
+}
+
+// The first pod's clock is ahead, so the timestamps do not show that its replacement failed after it.
+func TestReplacementFailsAtOnce(t *testing.T) {
+	want := result{state: trainer.TrainJobFailed, reason: trainer.FailureOOMKilled, counted: 1}
+
+	runScript(t, settings{restartedBy: actorController, podRetries: 1}, want, func(s *script) {
+		s.startTrainJob(1)
+
+		first := s.pod(0)
+		first.recordFault(podCrashed, time.Now())
+		first.updateStatus(func(pod *corev1.Pod) {
+			setTerminated(pod, exitCodeCrash, programError, metav1.NewTime(time.Now().Add(4*time.Second)))
+		})
+
+		time.Sleep(3 * time.Second)
+		s.inject(s.pod(0), podOOMKilled)
+	})
+}
+
+// The record must not combine the start of the second JobSet with the ready time of the first.
+func TestRecordAfterUnobservedJobSetRecreation(t *testing.T) {
+	settings := waitingJob
+	settings.outage = outage{Kind: outageUnavailable, Start: reactionTime + time.Second, End: 2 * time.Minute}
+
+	runScript(t, settings, restartedOnce, func(s *script) {
+		s.startTrainJob(1)
+
+		first := s.pod(0)
+		s.delete(actorUser, key{resource: jobSets, name: scriptedJob.name}, deleteBackground)
+		s.settle()
+		s.exit(first, 143)
+
+		time.Sleep(time.Minute)
+		s.inject(s.pod(0), nodeShutDown)
 	})
 }
