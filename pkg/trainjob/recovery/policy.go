@@ -150,6 +150,7 @@ func (a *attempt) restartOrFail(d diagnosis) trainjob.Decision {
 
 	recovery := a.recoveryStatus()
 	recovery.OtherFailures = nil
+	recovery.PodReplacedTime = nil
 	decision := trainjob.Decision{
 		Action:       trainjob.ActionRestart,
 		LastFailure:  d.cause,
