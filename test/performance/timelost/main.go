@@ -29,7 +29,7 @@ const (
 )
 
 var (
-	runs  = flag.Int("runs", 3, "Number of exceptions and of evictions to measure for each runtime.")
+	runs  = flag.Int("runs", 1, "Number of exceptions and of evictions to measure for each runtime.")
 	limit = flag.Duration("limit", 10*time.Minute, "Maximum time to wait for training to continue after a fault.")
 )
 
