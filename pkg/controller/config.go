@@ -58,9 +58,11 @@ func (c *Config) ConfirmTrainJob(ctx context.Context, cached *trainer.TrainJob) 
 	if err != nil {
 		return fmt.Errorf("failed to get TrainJob: %w", err)
 	}
+
 	changed := live.UID != cached.UID || live.Generation != cached.Generation || live.Status.Restarts != cached.Status.Restarts
 	if changed || trainjob.IsBeingDeleted(live) || trainjob.IsFinished(live) {
 		return ErrStale
 	}
+
 	return nil
 }

@@ -41,6 +41,7 @@ func Classify(err error) ErrorClass {
 		}
 		return Retryable
 	}
+
 	status := response.Status()
 	switch {
 	case DeniedByWebhook(err), KindNotServed(err):
@@ -50,6 +51,7 @@ func Classify(err error) ErrorClass {
 	case status.Code == http.StatusTooManyRequests, status.Code > http.StatusInternalServerError, apierrors.IsServerTimeout(err):
 		return Retryable
 	}
+
 	// This includes status 500, which the API server returns if an object is too large, etcd is
 	// out of space or a webhook is unreachable.
 	return Permanent

@@ -49,21 +49,27 @@ func NewFairQueue(name string, clock clock.WithTicker, maxDelay time.Duration) *
 		keys:   map[string][]cache.ObjectName{},
 		active: map[string]int{},
 	}
+
 	keys := workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[cache.ObjectName]{
 		Name:  name,
 		Clock: clock,
 		Queue: namespaces,
 	})
+
 	delaying := workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[cache.ObjectName]{
 		Name:  name,
 		Clock: clock,
 		Queue: keys,
 	})
+
 	// The default rate limiter adds a token bucket shared by all keys, so one tenant's
 	// failing TrainJobs would delay retries for all other tenants.
 	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](minBackoff, maxDelay)
 	config := workqueue.TypedRateLimitingQueueConfig[cache.ObjectName]{DelayingQueue: delaying}
-	return &FairQueue{TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(backoff, config), namespaces: namespaces}
+	return &FairQueue{
+		TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(backoff, config),
+		namespaces:                 namespaces,
+	}
 }
 
 // SetWorkers specifies the number of workers. Call it before they start.
@@ -85,7 +91,12 @@ type Queue struct {
 
 // NewQueue returns a queue that, once started, calls syncHandler for each key.
 func NewQueue(name metrics.Queue, config *Config, syncHandler SyncHandler) *Queue {
-	return &Queue{name: name, config: config, syncHandler: syncHandler, workqueue: NewFairQueue(string(name), config.Clock, maxBackoff)}
+	return &Queue{
+		name:        name,
+		config:      config,
+		syncHandler: syncHandler,
+		workqueue:   NewFairQueue(string(name), config.Clock, maxBackoff),
+	}
 }
 
 // Add enqueues a key.
@@ -186,7 +197,10 @@ func (q *Queue) sync(ctx context.Context, key cache.ObjectName) (requeueAfter ti
 func MinDelay(delays ...time.Duration) time.Duration {
 	var shortest time.Duration
 	for _, delay := range delays {
-		if delay > 0 && (shortest == 0 || delay < shortest) {
+		if delay <= 0 {
+			continue
+		}
+		if shortest == 0 || delay < shortest {
 			shortest = delay
 		}
 	}
@@ -239,9 +253,11 @@ func (r *roundRobin) Push(key cache.ObjectName) {
 func (r *roundRobin) Pop() cache.ObjectName {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	i := slices.IndexFunc(r.order, r.belowLimit)
 	namespace := r.order[i]
 	r.order = slices.Delete(r.order, i, i+1)
+
 	keys := r.keys[namespace]
 	if len(keys) > 1 {
 		r.keys[namespace] = keys[1:]
@@ -249,6 +265,7 @@ func (r *roundRobin) Pop() cache.ObjectName {
 	} else {
 		delete(r.keys, namespace)
 	}
+
 	r.active[namespace]++
 	return keys[0]
 }

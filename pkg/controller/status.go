@@ -46,28 +46,34 @@ const (
 //
 // It returns a Stale error if the TrainJob has changed since it was cached, so each transition
 // is written and recorded only once, even across restarts and leader changes.
-func (c *Config) WriteStatus(ctx context.Context, job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) (bool, error) {
+func (c *Config) WriteStatus(
+	ctx context.Context, job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed,
+) (bool, error) {
 	patch, err := trainjob.StatusPatch(job, next)
 	if err != nil || patch == nil {
 		return false, err
 	}
+
 	updated, err := c.TrainerClient.TrainerV1alpha1().TrainJobs(job.Namespace).
 		Patch(ctx, job.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
 	if err != nil {
 		return false, fmt.Errorf("failed to update TrainJob status: %w", WrapConflict(err))
 	}
+
 	if !trainjob.IsFinished(job) {
 		c.recordRecovery(job, next, observed)
 		c.recordWarnings(job, next, observed)
 		c.recordTransition(job, next, observed)
 		c.recordMetrics(job, next)
 	}
+
 	return updated.ResourceVersion != job.ResourceVersion, nil
 }
 
 // recordRecovery records the events and metrics for stalls, node faults and restarts.
 func (c *Config) recordRecovery(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) {
-	old, decision := &job.Status, observed.Decision
+	old := &job.Status
+	decision := observed.Decision
 	switch {
 	case decision.Stall != nil && decision.Action != trainjob.ActionNone:
 		c.Metrics.ProgressDeadlineExceeded(decision.Stall.Reason)
@@ -127,20 +133,29 @@ func (c *Config) recordWarnings(job *trainer.TrainJob, next *trainer.TrainJobSta
 			"Recreated deleted snapshot ConfigMap %q. The runtime has changed since the original snapshot was taken.",
 			next.RuntimeSnapshot.Name)
 	}
-	was, warning := ptr.Deref(old.BlockedBy, trainer.Blocker{}), observed.Decision.Warning
+
+	was := ptr.Deref(old.BlockedBy, trainer.Blocker{})
+	warning := observed.Decision.Warning
 	warningInStatus := next.State == trainer.TrainJobComplete || next.BlockedBy == warning
 	switch blocker := next.BlockedBy; {
 	case warning != nil && warningInStatus:
 		if warning.Message != was.Message {
 			c.Eventf(job, corev1.EventTypeWarning, warning.Reason, "%s", warning.Message)
 		}
-	case blocker == nil, podinfo.IsSlowStart(blocker):
-	case blocker.Reason != was.Reason, blocker.Name != was.Name && blocker.Kind != trainer.BlockerKindPod: // Pod names change with every restart.
+	case blocker != nil && !podinfo.IsSlowStart(blocker) && isNewBlocker(&was, blocker):
 		c.Eventf(job, corev1.EventTypeWarning, blocker.Reason, "%s", blocker.Message)
 	}
+
 	if e := next.Elastic; e != nil && e.Message != "" && e.Message != ptr.Deref(old.Elastic, trainer.ElasticStatus{}).Message {
 		c.Eventf(job, corev1.EventTypeWarning, EventScalingRejected, "%s", e.Message)
 	}
+}
+
+// isNewBlocker reports whether a blocker has another reason or object. Pod names do not count, because every restart changes them.
+func isNewBlocker(old, blocker *trainer.Blocker) bool {
+	otherObject := blocker.Name != old.Name && blocker.Kind != trainer.BlockerKindPod
+
+	return otherObject || blocker.Reason != old.Reason
 }
 
 // recordTransition records the events for a change of the state, or of the error that keeps the TrainJob in its state.
@@ -159,9 +174,12 @@ func (c *Config) recordTransition(job *trainer.TrainJob, next *trainer.TrainJobS
 	case old.State == trainer.TrainJobSuspended:
 		c.Eventf(job, corev1.EventTypeNormal, EventResumed, "Resumed the TrainJob")
 	}
+
 	// Also warn for a suspended TrainJob, so that the problem can be fixed before Kueue admits the TrainJob.
 	waiting := next.State == trainer.TrainJobPending || next.State == trainer.TrainJobSuspended
-	if reasonErr := observed.Error; reasonErr != nil && waiting && old.Message != next.Message && old.Message != reasonErr.Message {
+	reasonErr := observed.Error
+	isNewError := reasonErr != nil && old.Message != next.Message && old.Message != reasonErr.Message
+	if waiting && isNewError {
 		c.Eventf(job, corev1.EventTypeWarning, reasonErr.Reason, "%s", reasonErr.Message)
 	}
 }
@@ -170,7 +188,9 @@ func (c *Config) recordMetrics(job *trainer.TrainJob, next *trainer.TrainJobStat
 	if trainjob.HasForeignStatus(job) {
 		return // Transition times are unknown for a migrated TrainJob.
 	}
+
 	old := &job.Status
+
 	// The creation timestamp has a resolution of one second.
 	age := c.Clock.Now().Truncate(time.Second).Sub(job.CreationTimestamp.Time)
 	wasSuspended := next.ResumeTime != nil || next.State == trainer.TrainJobSuspended
@@ -180,6 +200,7 @@ func (c *Config) recordMetrics(job *trainer.TrainJob, next *trainer.TrainJobStat
 	if old.FirstRunningTime == nil && next.FirstRunningTime != nil {
 		c.Metrics.TrainJobRunning(wasSuspended, age)
 	}
+
 	switch {
 	case next.State == old.State && next.Reason == old.Reason:
 	case next.State == trainer.TrainJobComplete:

@@ -40,6 +40,7 @@ func (s *Store[T]) Get(job *trainer.TrainJob) T {
 func (s *Store[T]) Update(job *trainer.TrainJob, update func(*T)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	key := cache.MetaObjectToName(job)
 	entry := s.entries[key]
 	if entry == nil || entry.uid != job.UID {
@@ -49,6 +50,7 @@ func (s *Store[T]) Update(job *trainer.TrainJob, update func(*T)) {
 		entry = &storeEntry[T]{uid: job.UID}
 		s.entries[key] = entry
 	}
+
 	update(&entry.state)
 }
 

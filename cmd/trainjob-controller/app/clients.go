@@ -45,9 +45,12 @@ func restConfig(o *Options) (*rest.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("failed to load kubeconfig: %w", err)
 	}
+
 	config.UserAgent = name + "/" + version.Get().GitVersion
-	config.QPS, config.Burst = o.KubeAPIQPS, int(o.KubeAPIBurst)
+	config.QPS = o.KubeAPIQPS
+	config.Burst = int(o.KubeAPIBurst)
 	config.DisableCompression = true // As for kube-controller-manager, the API server's CPU time is scarcer than bandwidth.
+
 	return config, nil
 }
 
@@ -112,6 +115,7 @@ func newRecorder(ctx context.Context, client kubernetes.Interface) record.EventR
 			return strings.Join([]string{object.Kind, object.Namespace, object.Name, string(object.UID), event.Type, event.Reason}, "/")
 		},
 	}))
+
 	broadcaster.StartRecordingToSink(&corev1client.EventSinkImpl{Interface: client.CoreV1().Events("")})
 	return broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: name})
 }

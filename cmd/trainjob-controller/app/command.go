@@ -41,10 +41,12 @@ and use:
 			return Run(ctx, options)
 		},
 	}
+
 	sections := options.Flags()
 	for _, section := range sections.FlagSets {
 		cmd.Flags().AddFlagSet(section)
 	}
+
 	cliflag.SetUsageAndHelpFunc(cmd, sections, 0)
 	return cmd
 }

@@ -30,14 +30,17 @@ func NewControllerConfig(
 	if err != nil {
 		return controller.Config{}, nil, err
 	}
+
 	events, err := newClients(eventConfig, eventQPS, eventBurst)
 	if err != nil {
 		return controller.Config{}, nil, err
 	}
+
 	shared, err := newSharedInformers(c, o.WatchNamespace)
 	if err != nil {
 		return controller.Config{}, nil, fmt.Errorf("failed to create informers: %w", err)
 	}
+
 	return controller.Config{
 		KubeClient:    c.core,
 		TrainerClient: c.trainer,
@@ -82,11 +85,13 @@ func NewControllers(
 	if err != nil {
 		return nil, err
 	}
+
 	var monitor *progress.Monitor
 	var progressServer *jobset.ProgressServer
 	if endpoint != nil {
 		monitor, progressServer = newProgressMonitor(config, o, endpoint)
 	}
+
 	jobSetController := jobset.NewController(config, snapshotErrors, progressServer)
 	lifecycleController := lifecycle.NewController(config, jobSetController.FailedPods)
 	return func(ctx context.Context) {

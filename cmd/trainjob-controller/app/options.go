@@ -31,7 +31,10 @@ import (
 )
 
 // deadlineFromValues maps the values of --active-deadline-from to their API values.
-var deadlineFromValues = map[string]trainer.DeadlineFrom{"creation": trainer.DeadlineFromCreation, "resume": trainer.DeadlineFromResume}
+var deadlineFromValues = map[string]trainer.DeadlineFrom{
+	"creation": trainer.DeadlineFromCreation,
+	"resume":   trainer.DeadlineFromResume,
+}
 
 // These names must match the manifests in artifacts/. The RBAC rules refer to some of them in resourceNames.
 const (

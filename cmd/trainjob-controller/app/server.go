@@ -56,6 +56,7 @@ func (s *servers) startWebhook(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	m := metrics.NewWebhook(webhook.Paths()...)
 	if err := m.Register(legacyregistry.Register); err != nil {
 		return err
@@ -65,21 +66,25 @@ func (s *servers) startWebhook(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--webhook-cert-dir: %w", err)
 	}
+
 	var clientCAs *x509.CertPool
 	if s.Webhook.ClientCAFile != "" {
 		if clientCAs, err = certutil.NewPool(s.Webhook.ClientCAFile); err != nil {
 			return fmt.Errorf("--webhook-client-ca-file: %w", err)
 		}
 	}
+
 	s.webhook, err = webhook.Serve(ctx, s.Webhook.BindAddress, certs, clientCAs, webhook.NewHandler(s.webhookConfig(c, m)))
 	if err != nil {
 		return fmt.Errorf("--webhook-bind-address: %w", err)
 	}
+
 	s.certs = certs
 	s.runInBackground(certs.Run)
 	if s.Progress.Enabled {
 		return s.startProgress(ctx)
 	}
+
 	return nil
 }
 
@@ -144,6 +149,7 @@ func (s *servers) startProgress(ctx context.Context) error {
 	if err := m.Register(legacyregistry.Register); err != nil {
 		return err
 	}
+
 	server, err := NewProgressServer(s.Options, s.config, s.informers, m)
 	if err != nil {
 		return err
@@ -151,6 +157,7 @@ func (s *servers) startProgress(ctx context.Context) error {
 	if s.progress, err = server.Listen(ctx, s.Progress.BindAddress, s.certs.GetCertificate); err != nil {
 		return fmt.Errorf("--progress-bind-address: %w", err)
 	}
+
 	s.runInBackground(func(ctx context.Context) { server.Run(ctx, progressWorkers) })
 	s.progressEndpoint = &ProgressEndpoint{URL: s.progressURL().String(), CA: s.certs}
 	return nil
@@ -162,6 +169,7 @@ func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChe
 	if s.stopMetrics, err = s.Metrics.Start(ctx, s.config, mux); err != nil || s.BindAddress == "0" {
 		return err
 	}
+
 	mux.Handle("GET /healthz", liveness)
 	mux.Handle("GET /readyz", readiness)
 	if s.Profiling {
@@ -171,6 +179,7 @@ func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChe
 		mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
+
 	s.health, err = httpserver.Start(ctx, &http.Server{
 		Addr:         s.BindAddress,
 		Handler:      mux,
@@ -181,6 +190,7 @@ func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChe
 	if err != nil {
 		return fmt.Errorf("--bind-address: %w", err)
 	}
+
 	klog.FromContext(ctx).Info("Serving health checks", "address", s.health.Address())
 	return nil
 }
@@ -212,9 +222,11 @@ func (c healthChecks) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			failures = append(failures, fmt.Sprintf("%s: %v", name, err))
 		}
 	}
+
 	if len(failures) > 0 {
 		http.Error(w, strings.Join(failures, "\n"), http.StatusServiceUnavailable)
 		return
 	}
+
 	fmt.Fprintln(w, "ok")
 }

@@ -136,7 +136,8 @@ func (i *Informers) Snapshot(job *trainer.TrainJob) *corev1.ConfigMap {
 // TrainJobForPod returns the TrainJob that controls a pod's JobSet, or nil.
 func (i *Informers) TrainJobForPod(pod *podinfo.Pod) *trainer.TrainJob {
 	key := cache.NewObjectName(pod.Namespace, pod.JobSetName)
-	job, js := i.TrainJob(key), i.JobSet(key)
+	job := i.TrainJob(key)
+	js := i.JobSet(key)
 	if job == nil || js == nil || js.UID != pod.JobSetUID || trainjob.GetOwnership(job, js) != trainjob.Owned {
 		return nil
 	}
@@ -152,17 +153,22 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 			children.Events[uid] = event
 		}
 	}
+
 	var foreignUID types.UID
 	if other := i.JobSet(cache.MetaObjectToName(job)); other != nil && trainjob.GetOwnership(job, other) != trainjob.Owned {
 		foreignUID = other.UID
 	}
+
 	pods := byIndex[podinfo.Pod](i.Pods, byJobSet, job.Namespace, job.Name)
 	jobs := byIndex[podinfo.Job](i.Jobs, byJobSet, job.Namespace, job.Name)
 	if js == nil {
 		children.Pods = slices.DeleteFunc(pods, func(pod *podinfo.Pod) bool { return pod.JobSetUID == foreignUID })
-		children.OldJobs = slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID == foreignUID || job.JobSetUID == "" })
+		children.OldJobs = slices.DeleteFunc(jobs, func(job *podinfo.Job) bool {
+			return job.JobSetUID == foreignUID || job.JobSetUID == ""
+		})
 		return children
 	}
+
 	for _, pod := range pods {
 		if pod.JobSetUID != js.UID {
 			if !pod.Terminated {
@@ -170,17 +176,20 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 			}
 			continue
 		}
+
 		children.Pods = append(children.Pods, pod)
 		if pod.Preparing {
 			addEvent("Pod", pod.UID)
 		}
 	}
+
 	for _, child := range jobs {
 		if child.JobSetUID == js.UID {
 			children.Jobs = append(children.Jobs, child)
 			addEvent("Job", child.UID)
 		}
 	}
+
 	addEvent("JobSet", js.UID)
 	return children
 }
@@ -191,7 +200,9 @@ func (i *Informers) latestEvent(kind, namespace string, uid types.UID) *podinfo.
 	if len(events) == 0 {
 		return nil
 	}
-	return slices.MaxFunc(events, func(a, b *podinfo.Event) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name)) })
+	return slices.MaxFunc(events, func(a, b *podinfo.Event) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name))
+	})
 }
 
 // Get returns an object from the cache of an informer that has no lister for its type, or nil.

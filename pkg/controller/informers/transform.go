@@ -59,21 +59,35 @@ func TrimTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 	if !trainjob.IsFinished(job) {
 		return Strip(job)
 	}
+
 	job.Labels = keepKeys(job.Labels, trainer.LabelMultiKueueOrigin)
-	job.Annotations, job.ManagedFields, job.OwnerReferences = nil, nil, nil
-	job.Spec.Trainer, job.Spec.Initializer, job.Spec.RuntimePatches = nil, nil, nil
+	job.Annotations = nil
+	job.ManagedFields = nil
+	job.OwnerReferences = nil
+	job.Spec.Trainer = nil
+	job.Spec.Initializer = nil
+	job.Spec.RuntimePatches = nil
+
 	ref := &job.Spec.RuntimeRef
 	intern(&job.Namespace, &ref.Name, ref.APIGroup, ref.Kind, job.Spec.ManagedBy)
 
 	status := &job.Status
-	status.Training, status.Preflight, status.BlockedBy, status.Elastic = nil, nil, nil, nil
-	status.StartTime, status.FirstRunningTime, status.ResumeTime = nil, nil, nil
-	status.Recovery, status.RuntimeSnapshot = nil, nil
+	status.Training = nil
+	status.Preflight = nil
+	status.BlockedBy = nil
+	status.Elastic = nil
+	status.StartTime = nil
+	status.FirstRunningTime = nil
+	status.ResumeTime = nil
+	status.Recovery = nil
+	status.RuntimeSnapshot = nil
 	status.Attempts = nil
 	intern(&status.Reason)
+
 	if status.LastFailure != nil {
 		status.LastFailure.Message = ""
 	}
+
 	// If another client has changed the state, the controller restores it and its message from the condition.
 	if status.State == trainjob.TerminalState(job) {
 		status.Message = ""
@@ -82,6 +96,7 @@ func TrimTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 			intern(&status.Conditions[i].Type, &status.Conditions[i].Reason)
 		}
 	}
+
 	return job
 }
 
@@ -117,10 +132,14 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	if trainjob.GetTrainJobOwner(js) == nil {
 		return trimmed
 	}
-	trimmed.ObjectMeta, trimmed.Status = Strip(js).ObjectMeta, js.Status
-	trimmed.Spec.Suspend, trimmed.Spec.ManagedBy = js.Spec.Suspend, js.Spec.ManagedBy
+
+	trimmed.ObjectMeta = Strip(js).ObjectMeta
+	trimmed.Status = js.Status
+	trimmed.Spec.Suspend = js.Spec.Suspend
+	trimmed.Spec.ManagedBy = js.Spec.ManagedBy
 	trimmed.Spec.Network = js.Spec.Network
 	trimmed.Spec.SuccessPolicy = js.Spec.SuccessPolicy
+
 	if trainjob.JobSetCompleted(js) {
 		// This does not apply to a failed JobSet, whose attempt can still be undecided.
 		trimmed.Labels = keepKeys(js.Labels, trainer.LabelTrainJobName, trainer.LabelAttempt)
@@ -132,11 +151,16 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 		}
 		return trimmed
 	}
+
 	trimmed.Spec.ReplicatedJobs = make([]jobset.ReplicatedJob, len(js.Spec.ReplicatedJobs))
 	for i := range js.Spec.ReplicatedJobs {
-		from, to := &js.Spec.ReplicatedJobs[i], &trimmed.Spec.ReplicatedJobs[i]
-		to.Name, to.Replicas, to.DependsOn = from.Name, from.Replicas, from.DependsOn
+		from := &js.Spec.ReplicatedJobs[i]
+		to := &trimmed.Spec.ReplicatedJobs[i]
+		to.Name = from.Name
+		to.Replicas = from.Replicas
+		to.DependsOn = from.DependsOn
 		to.Template.Spec.Parallelism = from.Template.Spec.Parallelism
+
 		if from.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer {
 			to.Template.Labels = trainerStepLabels
 		}
@@ -144,6 +168,7 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 			to.Template.Spec.Template.Annotations = map[string]string{trainer.AnnotationTemplateGeneration: generation}
 		}
 	}
+
 	return trimmed
 }
 

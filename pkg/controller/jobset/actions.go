@@ -43,6 +43,7 @@ func (c *Controller) executeAction(ctx context.Context, o *observation, action a
 	case actionDeleteOldJobs:
 		return c.deleteJobs(ctx, o.children.OldJobs)
 	}
+
 	return nil
 }
 
@@ -56,12 +57,14 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	if len(objects.UnresolvedTemplates) > 0 {
 		return c.resolveClaimTemplateGPUs(ctx, o, objects)
 	}
+
 	// Unless the TrainJob is new, use a live read to verify that it has not been suspended or deleted.
 	if job.Status.StartTime != nil || job.Generation > 1 || o.state.jobSet.Existed {
 		if err := c.ConfirmTrainJob(ctx, job); err != nil {
 			return err
 		}
 	}
+
 	if trainjob.NextAttemptTime(&job.Status) != nil {
 		if err := c.confirmPreviousAttemptStopped(ctx, o); err != nil {
 			return err
@@ -72,10 +75,12 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	if err != nil {
 		return err
 	}
+
 	if c.progress != nil {
 		objects.EnableProgressReporting(job, c.progress.URL)
 	}
-	if err := c.ensureSupportingObjects(ctx, job, objects, true); err != nil {
+
+	if err := c.ensureSupportingObjects(ctx, job, objects, updateExisting); err != nil {
 		return err
 	}
 	if err := c.ensureCABundle(ctx, job, objects.JobSet); err != nil {
@@ -83,7 +88,8 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	}
 
 	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(job.Namespace).Create(ctx, objects.JobSet, metav1.CreateOptions{})
-	if apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err) || controller.DeniedByWebhook(err) {
+	isMalformed := apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err)
+	if isMalformed || controller.DeniedByWebhook(err) {
 		return trainjob.Errorf(trainer.ReasonCreationFailed,
 			"The JobSet was rejected: %s. Fix and recreate the TrainJob, or fix the runtime and delete ConfigMap %q.",
 			textutil.TruncateMiddle(err.Error()), o.snapshot.Name)
@@ -92,18 +98,22 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 		// No live read is needed on AlreadyExists: all JobSets are watched, so the retry finds the JobSet in the cache.
 		return fmt.Errorf("failed to create JobSet %q: %w", job.Name, err)
 	}
-	o.jobSet, o.created = js, true
+
+	o.jobSet = js
+	o.created = true
 	o.children = c.Informers.Children(job, js)
 	c.state.Update(job, func(s *jobState) {
 		s.jobSet = controller.Expectation{CreatedAt: c.Clock.Now(), Existed: true}
 	})
 	c.Metrics.JobSetCreated()
+
 	if job.Status.StartTime != nil && trainjob.NextAttemptTime(&job.Status) == nil {
 		c.Eventf(job, corev1.EventTypeWarning, controller.EventJobSetRecreated,
 			"Recreated deleted JobSet %q. To stop the TrainJob, suspend or delete it.", js.Name)
 	} else {
 		c.Eventf(job, corev1.EventTypeNormal, controller.EventJobSetCreated, "Created JobSet %q", js.Name)
 	}
+
 	return nil
 }
 
@@ -123,6 +133,7 @@ func (c *Controller) resume(ctx context.Context, o *observation) error {
 	if err := c.ConfirmTrainJob(ctx, o.job); err != nil {
 		return err
 	}
+
 	// If the validating webhook is disabled, numNodes can be less than the elastic policy's minNodes.
 	minNodes, _, elastic := trainjob.ElasticBounds(o.jobSet)
 	if t := o.job.Spec.Trainer; elastic && t != nil && t.NumNodes != nil && *t.NumNodes < minNodes {
@@ -130,12 +141,14 @@ func (c *Controller) resume(ctx context.Context, o *observation) error {
 			"spec.trainer.numNodes is %d, but the runtime's elasticPolicy requires at least %d. Increase numNodes to resume the TrainJob.",
 			*t.NumNodes, minNodes)
 	}
+
 	// If the snapshot can no longer be rendered, keep using the existing supporting objects.
 	if objects, err := o.render(); err == nil {
-		if err := c.ensureSupportingObjects(ctx, o.job, objects, false); err != nil {
+		if err := c.ensureSupportingObjects(ctx, o.job, objects, keepExisting); err != nil {
 			return err
 		}
 	}
+
 	js := o.jobSet
 	if current, desired := nodeCounts(o); current != desired {
 		// The JobSet may resume with fewer nodes than the spec requests, but never with more, because
@@ -148,6 +161,7 @@ func (c *Controller) resume(ctx context.Context, o *observation) error {
 			return err
 		}
 	}
+
 	return c.setSuspend(ctx, js, false)
 }
 
@@ -167,6 +181,7 @@ func (c *Controller) scale(ctx context.Context, o *observation) (*jobset.JobSet,
 	if err != nil {
 		return nil, fmt.Errorf("failed to scale JobSet %q to %d pods: %w", js.Name, desired, err)
 	}
+
 	c.Eventf(o.job, corev1.EventTypeNormal, controller.EventScaled, "Scaled from %d to %d pods", current, desired)
 	return scaled, nil
 }
@@ -177,19 +192,23 @@ func (c *Controller) applyPatches(ctx context.Context, o *observation) error {
 	if err != nil {
 		return err
 	}
+
 	live, err := c.getLiveJobSet(ctx, o.jobSet)
 	if err != nil {
 		return err
 	}
+
 	updated := render.UpdateSuspended(live, objects.JobSet)
 	if _, err := c.JobSetClient.JobsetV1alpha2().JobSets(live.Namespace).Update(ctx, updated, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("failed to update JobSet %q: %w", live.Name, err)
 	}
+
 	if fields := render.IgnoredChanges(o.job.Spec.RuntimePatches, live, objects.JobSet); len(fields) > 0 {
 		c.Eventf(o.job, corev1.EventTypeWarning, controller.EventPatchNotApplied,
 			"spec.runtimePatches changed fields that are immutable in an existing JobSet: %s. Recreate the TrainJob to apply them.",
 			strings.Join(fields, ", "))
 	}
+
 	return nil
 }
 

@@ -31,9 +31,11 @@ func (c *Controller) resolveClaimTemplateGPUs(ctx context.Context, o *observatio
 		case err != nil:
 			return fmt.Errorf("failed to get ResourceClaimTemplate %q: %w", entry.Name, err)
 		}
+
 		entry.GPUs = render.ClaimedGPUs(&template.Spec.Spec, entry.Request)
 		counted = append(counted, entry)
 	}
+
 	o.claimTemplates = counted
 	o.render = sync.OnceValues(func() (*render.Objects, error) { return c.render(o) })
 	return nil

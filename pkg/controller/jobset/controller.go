@@ -91,7 +91,9 @@ func NewController(config controller.Config, snapshotErrors *controller.Snapshot
 
 // Run starts the given number of workers and blocks until ctx is done.
 func (c *Controller) Run(ctx context.Context, workers int) {
-	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), func(job *trainer.TrainJob) { c.queue.Add(cache.MetaObjectToName(job)) })
+	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), func(job *trainer.TrainJob) {
+		c.queue.Add(cache.MetaObjectToName(job))
+	})
 	informers.OnChange(ctx, c.Informers.JobSets.Informer(), c.handleJobSet)
 	informers.OnChange(ctx, c.Informers.ConfigMaps.Informer(), c.handleConfigMap)
 	informers.OnChange(ctx, c.Informers.Jobs, func(job *podinfo.Job) { c.enqueueTrainJob(job.Namespace, job.JobSetName) })
@@ -185,6 +187,7 @@ func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 	if !reflect.DeepEqual(old.Failure, pod.Failure) {
 		c.retainFailedPod(pod)
 	}
+
 	c.enqueuePodOwner(pod)
 	newReport := pod.Preflight != nil && pod.Preflight.Outcome.WorseThan(report.Pass) && !pod.Preflight.PeerFailed &&
 		!reflect.DeepEqual(old.Preflight, pod.Preflight)
@@ -192,10 +195,12 @@ func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 	if !newReport && !preempted {
 		return
 	}
+
 	job := c.Informers.TrainJobForPod(pod)
 	if job == nil || trainjob.UsesExternalRuntime(job) {
 		return
 	}
+
 	if newReport {
 		c.Eventf(job, corev1.EventTypeWarning, pod.Preflight.Reason, "%s", pod.DescribePreflight())
 	}

@@ -32,7 +32,8 @@ const (
 // decide selects the next action for an unfinished TrainJob. It has no side effects. A positive delay means that the
 // TrainJob must be requeued after that delay.
 func decide(o *observation) (action, time.Duration) {
-	job, js := o.job, o.jobSet
+	job := o.job
+	js := o.jobSet
 	switch {
 	case trainjob.UsesExternalRuntime(job) || o.isBeingDeleted() || o.conflict != nil:
 		return actionNone, 0
@@ -43,6 +44,7 @@ func decide(o *observation) (action, time.Duration) {
 	case !trainjob.JobSetActive(js):
 		return actionNone, 0
 	}
+
 	return decideUpdate(o)
 }
 
@@ -63,15 +65,18 @@ func decideCreate(o *observation) (action, time.Duration) {
 	if wait := remainingBackoff(o); wait > 0 {
 		return actionNone, wait
 	}
+
 	next, wait := delayUntilOldPodsExit(o, actionCreate)
 	if next != actionCreate || len(o.children.OldJobs) == 0 || trainjob.NextAttemptTime(&o.job.Status) == nil {
 		return next, wait
 	}
+
 	// The old Jobs could still create pods, and the new Jobs need their names. The garbage collector removes them, unless
 	// JobSet has started a foreground deletion that waits for a lost pod.
 	if slices.ContainsFunc(o.children.OldJobs, func(job *podinfo.Job) bool { return job.DeletionTimestamp.IsZero() }) {
 		return actionNone, 0
 	}
+
 	return actionDeleteOldJobs, 0
 }
 
@@ -84,7 +89,8 @@ func remainingBackoff(o *observation) time.Duration {
 
 // decideUpdate selects the action for an active JobSet.
 func decideUpdate(o *observation) (action, time.Duration) {
-	job, js := o.job, o.jobSet
+	job := o.job
+	js := o.jobSet
 	current, desired := nodeCounts(o)
 	if !trainjob.JobSetSuspended(js) {
 		switch {
@@ -96,8 +102,11 @@ func decideUpdate(o *observation) (action, time.Duration) {
 		return actionNone, 0
 	}
 
+	// A missing snapshot is an error only once it keeps the TrainJob from resuming.
+	canWaitForSnapshot := o.snapshot == nil && trainjob.IsSuspended(job)
+
 	switch {
-	case !patchesApplied(job, js) && (o.snapshot != nil || !trainjob.IsSuspended(job)):
+	case !patchesApplied(job, js) && !canWaitForSnapshot:
 		return actionApplyPatches, 0
 	case len(outdatedJobs(o)) > 0:
 		return actionRecreateJobs, 0
@@ -140,23 +149,36 @@ func outdatedJobs(o *observation) []*podinfo.Job {
 	}
 	suspended := map[string]bool{}
 	for _, child := range o.children.Jobs {
-		suspended[child.ReplicatedJob] = suspended[child.ReplicatedJob] || child.Suspended && !child.Finished
+		if child.Suspended && !child.Finished {
+			suspended[child.ReplicatedJob] = true
+		}
 	}
-	var outdated []*podinfo.Job
-	for _, child := range o.children.Jobs {
+
+	isOutdated := func(child *podinfo.Job) bool {
 		rjob := rjobs[child.ReplicatedJob]
 		aboutToComplete := child.SuccessCriteriaMet && !child.Finished
 		if rjob == nil || aboutToComplete || !child.DeletionTimestamp.IsZero() {
-			continue
+			return false
 		}
-		hasSucceededRanks := child.Succeeded > 0 && trainjob.IsTrainingJob(rjob) && !trainjob.IsSuspended(o.job)
+
+		hasSucceededPods := child.Succeeded > 0 && trainjob.IsTrainingJob(rjob) && !trainjob.IsSuspended(o.job)
+		if child.Suspended && !child.Finished {
+			templateChanged := child.TemplateGeneration != templateGeneration(rjob)
+			return templateChanged || hasSucceededPods
+		}
+
 		finishedReplica := child.Finished && child.FailedAt.IsZero() && suspended[rjob.Name]
-		suspendedJob := child.Suspended && !child.Finished
-		switch {
-		case hasSucceededRanks && (finishedReplica || suspendedJob), suspendedJob && child.TemplateGeneration != templateGeneration(rjob):
+
+		return finishedReplica && hasSucceededPods
+	}
+
+	var outdated []*podinfo.Job
+	for _, child := range o.children.Jobs {
+		if isOutdated(child) {
 			outdated = append(outdated, child)
 		}
 	}
+
 	return outdated
 }
 
@@ -169,7 +191,9 @@ func jobsReadyToResume(js *jobset.JobSet, jobs []*podinfo.Job) bool {
 	if ptr.Deref(js.Spec.ManagedBy, jobset.JobSetControllerName) != jobset.JobSetControllerName {
 		return true // The Jobs are in another cluster.
 	}
-	existing, finished := map[string]int32{}, map[string]int32{}
+
+	existing := map[string]int32{}
+	finished := map[string]int32{}
 	for _, child := range jobs {
 		if child.Finished {
 			finished[child.ReplicatedJob]++
@@ -178,6 +202,7 @@ func jobsReadyToResume(js *jobset.JobSet, jobs []*podinfo.Job) bool {
 		}
 		existing[child.ReplicatedJob]++
 	}
+
 	complete := map[string]bool{}
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]
@@ -188,6 +213,7 @@ func jobsReadyToResume(js *jobset.JobSet, jobs []*podinfo.Job) bool {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -198,13 +224,16 @@ func nodeCounts(o *observation) (current, desired int32) {
 	if !elastic {
 		return 0, 0
 	}
+
 	i := trainjob.TrainerIndex(o.jobSet)
 	if i < 0 {
 		return 0, 0
 	}
+
 	current = ptr.Deref(o.jobSet.Spec.ReplicatedJobs[i].Template.Spec.Parallelism, 1)
 	if t := o.job.Spec.Trainer; t != nil && t.NumNodes != nil && *t.NumNodes >= minNodes && *t.NumNodes <= maxNodes {
 		return current, *t.NumNodes
 	}
+
 	return current, current
 }

@@ -36,6 +36,7 @@ func generateKeySecret(desired *render.KeySecret) (*corev1.Secret, error) {
 		secret.Data = map[string][]byte{framework.CurveCertificate: certificate}
 		return secret, nil
 	}
+
 	return nil, fmt.Errorf("unsupported key kind %q", desired.Kind)
 }
 
@@ -45,14 +46,17 @@ func newSSHKey() (private, public []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	private, err = keyutil.MarshalPrivateKeyToPEM(key)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	authorized, err := ssh.NewPublicKey(&key.PublicKey)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	return private, ssh.MarshalAuthorizedKey(authorized), nil
 }
 

@@ -27,15 +27,19 @@ import (
 
 // observeAttempt sets the parts of observed that depend on the JobSet and its children. It returns the delay after which they
 // must be recomputed, or zero.
-func (c *Controller) observeAttempt(o *observation, js *jobset.JobSet, children podinfo.Children, observed *trainjob.Observed) time.Duration {
+func (c *Controller) observeAttempt(
+	o *observation, js *jobset.JobSet, children podinfo.Children, observed *trainjob.Observed,
+) time.Duration {
 	in := recovery.Input{Job: trainjob.WithRunPolicy(o.job, o.runPolicy), JobSet: js, Children: children, Now: o.now}
 	in.LogErrors = c.logs.Errors(o.job)
 	if c.progress != nil && c.progress.State != nil {
 		in.ProgressServer = c.progress.State()
 		in.ProgressServer.AvailableSince = trainjob.LatestTime(in.ProgressServer.AvailableSince, o.state.statusRejected)
 	}
+
 	var blockerDelay time.Duration
 	observed.JobSet = js
+
 	observed.Pods, blockerDelay = podinfo.Summarize(o.job, js, children, o.now)
 	observed.Decision = recovery.Decide(in)
 	return controller.MinDelay(blockerDelay, observed.Decision.RequeueAfter)
@@ -85,14 +89,17 @@ func (c *Controller) confirmPreviousAttemptStopped(ctx context.Context, o *obser
 	if err != nil {
 		return err
 	}
+
 	live := *o
 	live.children = podinfo.Children{
 		OldJobs: slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID == "" }),
 		Pods:    pods,
 	}
+
 	if next, _ := decideCreate(&live); next != actionCreate {
 		return controller.ErrStale
 	}
+
 	return nil
 }
 
@@ -132,10 +139,12 @@ func (c *Controller) hideOldPodsFromDNS(ctx context.Context, o *observation) err
 	if !hasService || trainjob.JobSetSuspended(js) || len(o.children.OldPods) == 0 || o.state.serviceRestrictedFor == js.UID {
 		return nil
 	}
+
 	name := cmp.Or(network.Subdomain, js.Name)
 	patch := fmt.Appendf(nil, `[{"op":"test","path":"/metadata/ownerReferences/0/uid","value":%q},
 		{"op":"replace","path":"/spec/selector","value":{%q:%q,%q:%q}}]`,
 		js.UID, jobset.JobSetNameKey, js.Name, trainer.LabelAttempt, js.Labels[trainer.LabelAttempt])
+
 	_, err := c.KubeClient.CoreV1().Services(js.Namespace).Patch(ctx, name, types.JSONPatchType, patch, metav1.PatchOptions{})
 	if apierrors.IsInvalid(err) {
 		return controller.ErrStale // The Service does not belong to this JobSet yet.
@@ -143,6 +152,7 @@ func (c *Controller) hideOldPodsFromDNS(ctx context.Context, o *observation) err
 	if err != nil {
 		return fmt.Errorf("failed to update the selector of Service %q: %w", name, err)
 	}
+
 	c.state.Update(o.job, func(s *jobState) { s.serviceRestrictedFor = js.UID })
 	return nil
 }
@@ -164,4 +174,6 @@ func (c *Controller) stopRemainingPods(ctx context.Context, o *observation) erro
 func isRunning(pod *podinfo.Pod) bool { return !pod.Terminated && pod.DeletionTimestamp.IsZero() }
 
 // isTerminating reports whether a pod has been deleted, but has not terminated.
-func isTerminating(pod *podinfo.Pod) bool { return !pod.Terminated && !pod.DeletionTimestamp.IsZero() }
+func isTerminating(pod *podinfo.Pod) bool {
+	return !pod.Terminated && !pod.DeletionTimestamp.IsZero()
+}

@@ -22,6 +22,12 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
+// Values of the update parameter of ensureSupportingObjects and ensureConfigMap.
+const (
+	updateExisting = true
+	keepExisting   = false
+)
+
 // ensureSupportingObjects creates the gang scheduling resources, ConfigMaps and Secret that the pods depend on. If
 // update is true, it also updates existing objects, which may have been rendered from an earlier snapshot. Gang
 // scheduling resources are created first, because a missing scheduler is the most likely failure.
@@ -31,24 +37,29 @@ func (c *Controller) ensureSupportingObjects(ctx context.Context, job *trainer.T
 			return err
 		}
 	}
+
 	for _, cm := range objects.ConfigMaps {
 		if err := c.ensureConfigMap(ctx, job, cm, update); err != nil {
 			return err
 		}
 	}
+
 	if objects.Keys == nil {
 		return nil
 	}
+
 	secret, err := generateKeySecret(objects.Keys)
 	if err != nil {
 		return err
 	}
+
 	// The name contains part of the TrainJob's UID, so an existing Secret belongs to this TrainJob. The
 	// controller has no permission to read it.
 	_, err = c.KubeClient.CoreV1().Secrets(secret.Namespace).Create(ctx, secret, metav1.CreateOptions{})
 	if err != nil && !apierrors.IsAlreadyExists(err) {
 		return fmt.Errorf("failed to create Secret %q: %w", secret.Name, err)
 	}
+
 	return nil
 }
 
@@ -66,22 +77,30 @@ func (c *Controller) ensureConfigMap(ctx context.Context, job *trainer.TrainJob,
 		}
 		labeled = actual.Labels[trainer.LabelTrainJobName] != ""
 	}
+
 	if err := trainjob.CheckOwner(job, "ConfigMap", actual, trainer.ReasonJobSetConflict); err != nil {
 		return err
 	}
 	if !actual.DeletionTimestamp.IsZero() {
 		return controller.ErrStale
 	}
+
 	upToDate := labels.Equals(labels.Merge(actual.Data, desired.Data), actual.Data)
 	needsData := update && !upToDate
 	if labeled && !needsData {
 		return nil
 	}
+
 	// ConfigMaps created by Kubeflow Trainer are unlabeled. Add the label so that the informer caches them.
-	changes := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{UID: actual.UID, ResourceVersion: actual.ResourceVersion, Labels: desired.Labels}}
+	changes := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
+		UID:             actual.UID,
+		ResourceVersion: actual.ResourceVersion,
+		Labels:          desired.Labels,
+	}}
 	if update {
 		changes.Data = desired.Data
 	}
+
 	patch, err := json.Marshal(changes)
 	if err == nil {
 		_, err = client.Patch(ctx, desired.Name, types.MergePatchType, patch, metav1.PatchOptions{})
@@ -89,6 +108,7 @@ func (c *Controller) ensureConfigMap(ctx context.Context, job *trainer.TrainJob,
 	if err != nil {
 		return fmt.Errorf("failed to update ConfigMap %q: %w", desired.Name, err)
 	}
+
 	return nil
 }
 
@@ -103,7 +123,7 @@ func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, 
 	if c.progress == nil || !isProgressReportingEnabled(js) || c.progress.CABundle() == "" {
 		return nil
 	}
-	return c.ensureConfigMap(ctx, job, render.CABundleConfigMap(job, c.progress.CABundle()), true)
+	return c.ensureConfigMap(ctx, job, render.CABundleConfigMap(job, c.progress.CABundle()), updateExisting)
 }
 
 // syncSupportingObjects keeps the PodGroups, the Service and the ConfigMaps of an existing JobSet up to date.
@@ -130,6 +150,7 @@ func (c *Controller) syncGangResources(ctx context.Context, o *observation) erro
 			succeeded[child.PodGroup] += int64(child.Succeeded)
 		}
 	}
+
 	unscheduled := slices.ContainsFunc(o.children.Pods, func(pod *podinfo.Pod) bool { return pod.Node == "" && !pod.Terminated })
 	suspended := trainjob.IsSuspended(o.job) && trainjob.JobSetSuspended(o.jobSet)
 	for _, obj := range o.gang {
@@ -143,6 +164,7 @@ func (c *Controller) syncGangResources(ctx context.Context, o *observation) erro
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -151,10 +173,12 @@ func (c *Controller) deleteGangResources(ctx context.Context, o *observation) er
 	if trainjob.IsBeingDeleted(o.job) {
 		return nil // The garbage collector deletes the resources.
 	}
+
 	for _, obj := range slices.Backward(o.gang) {
 		if err := c.gangs.Delete(ctx, obj); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

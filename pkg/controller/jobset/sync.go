@@ -203,18 +203,22 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 		return nil, trainjob.Errorf(trainer.ReasonSnapshotInvalid,
 			"Cannot apply spec.runtimePatches, because ConfigMap %q was deleted and cannot be recreated: %v", name, o.snapshotErr)
 	}
+
 	if err := runtimesnapshot.VerifyDigest(o.snapshot, o.job.Status.RuntimeSnapshot); err != nil {
 		return nil, trainjob.Errorf(trainer.ReasonSnapshotInvalid, "%v", err)
 	}
+
 	runtime, err := c.SnapshotCache.Decode(o.snapshot)
 	if err != nil {
 		return nil, trainjob.Errorf(trainer.ReasonSnapshotInvalid, "%v. Delete the ConfigMap to take a new snapshot.", err)
 	}
+
 	job := o.job
 	if o.claimTemplates != nil {
 		job = job.DeepCopy()
 		job.Status.Resources.ClaimTemplates = o.claimTemplates
 	}
+
 	effective := render.FromSnapshot(runtime)
 	effective.Spec.RunPolicy = o.runPolicy
 	if o.withoutWorkerHook {
@@ -227,6 +231,7 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 		return nil, trainjob.Errorf(trainer.ReasonRuntimeInvalid,
 			"%v. Fix spec.runtimePatches, or fix the runtime and delete ConfigMap %q to take a new snapshot.", err, name)
 	}
+
 	return objects, nil
 }
 
@@ -236,6 +241,7 @@ func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation
 	if !trainjob.HasForeignStatus(o.job) || trainjob.UsesExternalRuntime(o.job) || o.conflict != nil {
 		return nil
 	}
+
 	_, err := c.JobSetClient.JobsetV1alpha2().JobSets(o.job.Namespace).Get(ctx, o.job.Name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
@@ -243,21 +249,25 @@ func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation
 	case err != nil:
 		return fmt.Errorf("failed to get JobSet: %w", err)
 	}
+
 	return controller.ErrStale
 }
 
 // warnIgnoredChanges records a Warning event for each change that is not propagated to an existing JobSet.
 func (c *Controller) warnIgnoredChanges(o *observation) {
-	job, js := o.job, o.jobSet
+	job := o.job
+	js := o.jobSet
 	if js == nil {
 		return
 	}
+
 	if o.snapshot != nil && trainjob.SnapshotRecorded(job, o.snapshot) && o.snapshot.ResourceVersion != o.state.checkedSnapshot {
 		c.state.Update(job, func(s *jobState) { s.checkedSnapshot = o.snapshot.ResourceVersion })
 		if err := runtimesnapshot.VerifyDigest(o.snapshot, job.Status.RuntimeSnapshot); err != nil {
 			c.Eventf(job, corev1.EventTypeWarning, trainer.ReasonSnapshotInvalid, "%v", err)
 		}
 	}
+
 	// Patches can only change while the TrainJob is suspended, but the controller may have missed a brief suspension.
 	if job.Generation != o.state.checkedGeneration && !trainjob.IsSuspended(job) && !trainjob.JobSetSuspended(js) {
 		c.state.Update(job, func(s *jobState) { s.checkedGeneration = job.Generation })

@@ -65,6 +65,7 @@ func (c *Controller) Run(ctx context.Context, workers int) {
 			c.deadlineQueue.Add(cache.MetaObjectToName(job))
 		}
 	})
+
 	var wg sync.WaitGroup
 	wg.Go(func() { c.deadlineQueue.Run(ctx, workers) })
 	wg.Go(func() { c.ttlQueue.Run(ctx, workers) })
@@ -127,7 +128,8 @@ func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children 
 	isFirst := job.Status.RuntimeSnapshot == nil && !trainjob.HasForeignStatus(job)
 	if isFirst && snapshot != nil {
 		if runtime, err := c.SnapshotCache.Decode(snapshot); err == nil {
-			observed.Snapshot, observed.RunPolicy = runtimesnapshot.Reference(snapshot), runtime.Spec.RunPolicy
+			observed.Snapshot = runtimesnapshot.Reference(snapshot)
+			observed.RunPolicy = runtime.Spec.RunPolicy
 		}
 	}
 	return observed
@@ -215,6 +217,7 @@ func (c *Controller) deleteJobSet(ctx context.Context, js *jobset.JobSet) error 
 	if _, deleted := c.deletedJobSets.Get(js.UID); deleted {
 		return nil
 	}
+
 	err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Delete(ctx, js.Name, deleteOptions(js))
 	switch {
 	case err == nil:
@@ -222,6 +225,7 @@ func (c *Controller) deleteJobSet(ctx context.Context, js *jobset.JobSet) error 
 	case !apierrors.IsNotFound(err):
 		return fmt.Errorf("failed to delete JobSet: %w", controller.WrapConflict(err))
 	}
+
 	return nil
 }
 
@@ -232,11 +236,13 @@ func (c *Controller) deadlineMessage(job *trainer.TrainJob, js *jobset.JobSet, n
 	if resumed {
 		verb = "resumed"
 	}
+
 	message := fmt.Sprintf("The TrainJob did not finish within %d seconds (activeDeadlineSeconds) of being %s at %s.",
 		*trainjob.Limits(job).ActiveDeadlineSeconds, verb, start.UTC().Format(time.RFC3339))
 	if js != nil && slices.ContainsFunc(js.Spec.VolumeClaimPolicies, deletesClaims) {
 		message += " The PersistentVolumeClaims from volumeClaimPolicies are deleted with the JobSet."
 	}
+
 	switch status := &job.Status; {
 	case status.State == trainer.TrainJobPending:
 		message += fmt.Sprintf(" It was Pending (%s): %s", status.Reason, status.Message)
@@ -246,6 +252,7 @@ func (c *Controller) deadlineMessage(job *trainer.TrainJob, js *jobset.JobSet, n
 	case status.State == trainer.TrainJobSuspended:
 		message += " It was suspended. Time spent suspended counts toward the deadline."
 	}
+
 	return message
 }
 
@@ -259,6 +266,7 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Du
 	if job == nil || trainjob.IsBeingDeleted(job) {
 		return 0, nil
 	}
+
 	expiry, ok := trainjob.TTLExpiry(job)
 	if !ok {
 		return 0, nil
@@ -266,6 +274,7 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Du
 	if remaining := expiry.Sub(c.Clock.Now()); remaining > 0 {
 		return remaining, nil
 	}
+
 	err := c.TrainerClient.TrainerV1alpha1().TrainJobs(job.Namespace).Delete(ctx, job.Name, deleteOptions(job))
 	if apierrors.IsNotFound(err) {
 		return 0, nil
@@ -273,9 +282,11 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Du
 	if err != nil {
 		return 0, fmt.Errorf("failed to delete TrainJob: %w", controller.WrapConflict(err))
 	}
+
 	c.Metrics.TTLEnforced(c.Clock.Since(expiry))
 	c.Eventf(job, corev1.EventTypeNormal, controller.EventTTLExpired,
 		"Deleted the TrainJob %d seconds (ttlSecondsAfterFinished) after it finished", *trainjob.Limits(job).TTLSecondsAfterFinished)
+
 	return 0, nil
 }
 

@@ -71,11 +71,13 @@ func NewController(
 		external:               newExternalRuntimes(config, externalKinds),
 		lastErrors:             lastErrors,
 	}
+
 	c.queue = controller.NewQueue(metrics.QueueSnapshot, &c.Config, c.syncHandler)
 	indexers := cache.TypedIndexersToIndexers(cache.TypedIndexers[*trainer.TrainJob]{runtimeIndex: indexByRuntime})
 	if err := config.Informers.TrainJobs.Informer().AddIndexers(indexers); err != nil {
 		return nil, fmt.Errorf("failed to index TrainJobs by runtime: %w", err)
 	}
+
 	return c, nil
 }
 
@@ -102,12 +104,14 @@ func (c *Controller) Run(ctx context.Context, workers int) {
 	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), c.enqueueTrainJob)
 	informers.OnChange(ctx, c.runtimeInformer, c.handleRuntime)
 	informers.OnChange(ctx, c.clusterRuntimeInformer, c.handleRuntime)
+
 	// Match by name instead of by owner, so that a TrainJob is also enqueued for a conflicting ConfigMap.
 	informers.OnChange(ctx, c.Informers.ConfigMaps.Informer(), func(cm *corev1.ConfigMap) {
 		if name, ok := runtimesnapshot.TrainJobName(cm.Name); ok {
 			c.queue.Add(cache.NewObjectName(cm.Namespace, name))
 		}
 	})
+
 	c.queue.Run(ctx, workers)
 }
 
@@ -183,13 +187,17 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 	if conflicting != nil {
 		return checkOwner(job, conflicting)
 	}
+
 	snapshot, err := c.newSnapshot(ctx, job)
 
 	// The informer does not cache unlabeled ConfigMaps, such as Kubeflow Trainer's snapshots and conflicting ConfigMaps. Query
 	// the API server if such a ConfigMap is likely to exist, or before reporting a snapshot error for the first time.
 	lastReason := reasonForError(c.lastErrors.Get(job))
 	mayExist := lastReason == "" || lastReason == trainer.ReasonCreationFailed
-	if lastReason == trainer.ReasonSnapshotConflict || (mayExist && (err != nil || trainjob.HasForeignStatus(job))) {
+	failedOrMigrated := err != nil || trainjob.HasForeignStatus(job)
+
+	needsFirstRead := mayExist && failedOrMigrated
+	if needsFirstRead || lastReason == trainer.ReasonSnapshotConflict {
 		if adoptErr := c.adopt(ctx, job); !apierrors.IsNotFound(adoptErr) {
 			return adoptErr
 		}
@@ -197,12 +205,14 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 	if err != nil {
 		return err
 	}
+
 	// When a TrainJob is deleted, the snapshot's delete event may be observed before the TrainJob's.
 	if job.Status.RuntimeSnapshot != nil || c.state.Get(job).snapshot.Existed {
 		if err := c.ConfirmTrainJob(ctx, job); err != nil {
 			return err
 		}
 	}
+
 	_, err = c.KubeClient.CoreV1().ConfigMaps(job.Namespace).Create(ctx, snapshot, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) {
 		return c.adopt(ctx, job)
@@ -210,6 +220,7 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 	if err != nil {
 		return fmt.Errorf("failed to create ConfigMap %q: %w", snapshot.Name, err)
 	}
+
 	c.Metrics.SnapshotCreated()
 	c.Eventf(job, corev1.EventTypeNormal, controller.EventSnapshotCreated, "Created snapshot %q of %s", snapshot.Name, describeRuntime(job))
 	return nil
@@ -226,11 +237,14 @@ func (c *Controller) newSnapshot(ctx context.Context, job *trainer.TrainJob) (*c
 		snapshot, err := runtimesnapshot.EncodeExternal(job, runtime)
 		return snapshot, wrapInvalidRuntimeError(err)
 	}
+
 	runtime := c.cachedRuntime(job)
 	if other := trainjob.WithAlternateRuntimeKind(job); runtime == nil && c.cachedRuntime(other) != nil {
-		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "%s not found. To use %s, recreate the TrainJob with spec.runtimeRef.kind set to %s.",
+		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
+			"%s not found. To use %s, recreate the TrainJob with spec.runtimeRef.kind set to %s.",
 			describeRuntime(job), describeRuntime(other), *other.Spec.RuntimeRef.Kind)
 	}
+
 	if runtime == nil {
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
 			"%s not found. The TrainJob will start once the runtime is created.", describeRuntime(job))
@@ -238,6 +252,7 @@ func (c *Controller) newSnapshot(ctx context.Context, job *trainer.TrainJob) (*c
 	if _, err := render.Render(job, render.FromSnapshot(runtime)); err != nil {
 		return nil, wrapInvalidRuntimeError(err)
 	}
+
 	snapshot, err := c.SnapshotCache.Encode(job, runtime)
 	return snapshot, wrapInvalidRuntimeError(err)
 }
@@ -266,7 +281,8 @@ func (c *Controller) cachedRuntime(job *trainer.TrainJob) *runtimesnapshot.Runti
 // adopt gets the snapshot ConfigMap from the API server and, if the TrainJob controls it, adds the label that makes it
 // visible to the informer. The ConfigMap's data is never modified.
 func (c *Controller) adopt(ctx context.Context, job *trainer.TrainJob) error {
-	client, name := c.KubeClient.CoreV1().ConfigMaps(job.Namespace), runtimesnapshot.Name(job.Name)
+	client := c.KubeClient.CoreV1().ConfigMaps(job.Namespace)
+	name := runtimesnapshot.Name(job.Name)
 	cm, err := client.Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return fmt.Errorf("failed to get ConfigMap %q: %w", name, err)
@@ -274,10 +290,12 @@ func (c *Controller) adopt(ctx context.Context, job *trainer.TrainJob) error {
 	if err := checkOwner(job, cm); err != nil || cm.Labels[trainer.LabelTrainJobName] == job.Name {
 		return err
 	}
+
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%q}}}`, cm.UID, trainer.LabelTrainJobName, job.Name)
 	if _, err := client.Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
 		return fmt.Errorf("failed to label ConfigMap %q: %w", name, err)
 	}
+
 	return nil
 }
 

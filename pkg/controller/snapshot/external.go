@@ -53,7 +53,8 @@ func newExternalRuntimes(config controller.Config, kinds sets.Set[schema.GroupKi
 
 // get fetches the TrainJob's runtime using the preferred API version.
 func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*unstructured.Unstructured, error) {
-	kind, name := trainjob.RuntimeKind(job), describeRuntime(job)
+	kind := trainjob.RuntimeKind(job)
+	name := describeRuntime(job)
 	if !r.kinds.Has(kind) {
 		if job.Status.RuntimeSnapshot != nil || trainjob.IsDelegated(job) {
 			// The kind was previously supported, and its controller may still be running the TrainJob.
@@ -67,12 +68,14 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
+
 	var runtime *unstructured.Unstructured
 	mapping, err := r.mapper.RESTMappingWithContext(ctx, kind)
 	if meta.IsNoMatchError(err) {
 		r.rediscover.Do(func() { r.mapper.ResetWithContext(ctx) })
 		mapping, err = r.mapper.RESTMappingWithContext(ctx, kind)
 	}
+
 	if err == nil {
 		namespace := ""
 		if mapping.Scope.Name() == meta.RESTScopeNameNamespace {
@@ -81,6 +84,7 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 		}
 		runtime, err = r.client.Resource(mapping.Resource).Namespace(namespace).Get(ctx, job.Spec.RuntimeRef.Name, metav1.GetOptions{})
 	}
+
 	switch {
 	case err == nil:
 		return runtime, nil
@@ -99,5 +103,6 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 	case controller.Classify(err) == controller.Permanent:
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "Failed to get %s: %s", name, textutil.TruncateMiddle(err.Error()))
 	}
+
 	return nil, fmt.Errorf("failed to get %s: %w", name, err)
 }
