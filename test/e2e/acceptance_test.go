@@ -88,6 +88,12 @@ func testCrash(a *acceptance) string {
 	a.waitForFailureReason(trainer.FailureError)
 	a.expectRecovery("Signal 9 (SIGKILL)")
 	a.checkLastFailure(pod, "Signal 9 (SIGKILL)")
+
+	// The rank of a killed process comes from the log, which the controller of an existing cluster may not read.
+	if existing == nil || a.getJob().Status.LastFailure.Rank != nil {
+		a.checkProcess(int32(a.processes-1), pod)
+	}
+
 	a.checkCountedFailures(1)
 	return a.waitForEvent("Restarted")
 }

@@ -56,6 +56,9 @@ func testCollectiveTimeout(t *testing.T) {
 	pod := r.pod(0)
 	r.waitForFailureReason(string(trainer.StallNoProgress))
 	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Hang at "+r.lineOf(blockForever))
+	if message := r.getJob().Status.LastFailure.Message; !strings.Contains(message, "rank 1 has not joined all_reduce") {
+		t.Errorf("got the failure message %q, want it to name the collective", message)
+	}
 	r.checkProcess(1, pod)
 }
 

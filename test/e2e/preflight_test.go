@@ -282,7 +282,7 @@ func TestPreflightFatalFailure(t *testing.T) {
 			pod := s.pod(2)
 			want := fmt.Sprintf("(pod 2, node %s)", pod.Spec.NodeName)
 			if message := s.getJob().Status.Message; !strings.HasPrefix(message, "StorageMissing: ") || !strings.Contains(message, want) {
-				s.t.Errorf("got message %q, want it to start with %q", message, want)
+				s.t.Errorf("got message %q, want it to start with StorageMissing and contain %q", message, want)
 			}
 		})
 }

@@ -59,6 +59,7 @@ func testException(t *testing.T) {
 	r.waitForFailureReason(trainer.FailureError)
 	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "(rank 1, ", exceptionLine)
 	r.checkLastFailure(r.pod(1), `File "/tmp/train.py"`, exceptionLine)
+	r.checkProcess(1, r.pod(1))
 	r.checkRestarts(1)
 	r.checkResumed()
 	r.waitForEvent("Restarted", "rank 1", exceptionLine)
@@ -166,6 +167,9 @@ exec mpirun.openmpi --allow-run-as-root --bind-to none -x EPOCHS -x OMP_NUM_THRE
 	r.signal(1, syscall.SIGSTOP)
 	r.waitForFailureReason(string(trainer.StallPodsNotReady))
 	r.expectRecovery("(pod ", "not ready")
+	if pod := r.getJob().Status.LastFailure.Pod; !strings.HasPrefix(pod, "job-node-0-") {
+		t.Errorf("got a failure of pod %q, want a worker", pod)
+	}
 }
 
 // A finalizer keeps a terminated pod of the first attempt in the API, which must not block the next attempt.
