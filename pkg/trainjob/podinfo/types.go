@@ -69,6 +69,8 @@ type Pod struct {
 	Index int32
 	// NotStarted is true if the pod is waiting for a node, or for a container to be created.
 	NotStarted bool
+	// WaitedForNodeUntil is when the pod was scheduled, unless that was in the second of its creation.
+	WaitedForNodeUntil *metav1.Time
 	// Ready is true if the pod has the Ready condition or is PartiallyExited, unless it has been stopped.
 	Ready bool
 	// PartiallyExited is true if some containers have exited with code 0, and the others are ready.
@@ -127,6 +129,10 @@ func FromPod(pod *corev1.Pod) *Pod {
 		NodeNotReadySince:   nodeNotReadySince(pod),
 		Preflight:           preflight,
 		Lingering:           findLingeringContainer(pod),
+	}
+
+	if since, scheduled := ConditionTrueSince(pod, corev1.PodScheduled); scheduled && pod.CreationTimestamp.Before(&since) {
+		info.WaitedForNodeUntil = &since
 	}
 
 	info.Failure = getPodFailure(pod, info.Preflight)

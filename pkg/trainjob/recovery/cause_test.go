@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -122,6 +123,30 @@ func TestOwnErrors(t *testing.T) {
 			want: "Restart Disruption/Evicted p0", excused: "p1",
 		},
 	})
+}
+
+func TestWaitingPodTakesTheNodeOfItsPeer(t *testing.T) {
+	timeout := failedWith("torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined.", 900)
+
+	for scheduledAt, want := range map[int]string{
+		5:   "Restart Error/PeerFailed p0",
+		900: "Restart SuspectedDisruption/PodNotStarted p1",
+		901: "Restart SuspectedDisruption/PodNotStarted p1",
+	} {
+		scheduled := func(pod *corev1.Pod) {
+			pod.Status.Conditions = append(pod.Status.Conditions, corev1.PodCondition{
+				Type:               corev1.PodScheduled,
+				Status:             corev1.ConditionTrue,
+				LastTransitionTime: timeAt(scheduledAt),
+			})
+		}
+		w := newWorld(secondAttempt, pod("p0", timeout), jobFailing(902),
+			pod("p1", deleted(902), exited(143, 903), scheduled), seenAndRemoved("p1"), recorded(903), failedAt(902))
+
+		if got := describe(w, w.decide(904)); !strings.HasPrefix(got, want) {
+			t.Errorf("scheduled at second %d: got %q, want %q", scheduledAt, got, want)
+		}
+	}
 }
 
 func TestSuspectedDisruptions(t *testing.T) {

@@ -232,14 +232,17 @@ func (a *attempt) podsNotStarted(pods []*podinfo.Pod) []*trainer.Failure {
 		}
 	}
 
+	peerError := first(a.currentFailures(), isPeerError)
+
 	var failures []*trainer.Failure
 	waiting := sets.New[position]()
 	for _, pod := range pods {
-		if !pod.NotStarted || !a.training[pod.ReplicatedJob] {
+		wasWaiting := pod.NotStarted || hadNoNodeAt(pod, peerError)
+		if !wasWaiting || !a.training[pod.ReplicatedJob] {
 			continue
 		}
 
-		f := a.notStartedFailure(pod)
+		f := a.notStartedFailure(pod, peerError)
 		if a.stillAffectsTrainJob(f) && !replacing.Has(positionOf(f)) {
 			failures = append(failures, f)
 			waiting.Insert(positionOf(f))
@@ -253,14 +256,21 @@ func (a *attempt) podsNotStarted(pods []*podinfo.Pod) []*trainer.Failure {
 	return failures
 }
 
-func (a *attempt) notStartedFailure(pod *podinfo.Pod) *trainer.Failure {
+// hadNoNodeAt reports whether a pod got its node only after a failure, which may be nil. In a full cluster, a waiting pod takes
+// the place of the pod that has given up on it, and can start there before the Job deletes it.
+func hadNoNodeAt(pod *podinfo.Pod, f *trainer.Failure) bool {
+	return f != nil && pod.WaitedForNodeUntil != nil && !pod.WaitedForNodeUntil.Before(&f.Time)
+}
+
+func (a *attempt) notStartedFailure(pod *podinfo.Pod, peerError *trainer.Failure) *trainer.Failure {
 	f := pod.Identify(trainer.Failure{
 		Category: trainer.CategorySuspectedDisruption,
 		Reason:   trainer.FailurePodNotStarted,
 		Message:  "the pod was still waiting for its container to be created",
 		Time:     a.timestamp(),
 	})
-	if pod.Node == "" {
+	if pod.Node == "" || hadNoNodeAt(pod, peerError) {
+		f.Node = ""
 		f.Message = "the pod was still waiting for a node"
 	}
 	if pod.Waiting != nil && !pod.Waiting.Expected {
