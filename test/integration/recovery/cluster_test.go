@@ -138,7 +138,8 @@ func (k *simulatedKubelet) reconnect(node string) {
 	delete(k.disconnected, node)
 	k.mu.Unlock()
 
-	patch := []byte(`{"status":{"conditions":[{"type":"Ready","status":"True"}]}}`)
+	// Without a new heartbeat, the node is marked as unreachable again before its Lease is renewed.
+	patch := fmt.Appendf(nil, `{"status":{"conditions":[{"type":"Ready","status":"True","lastHeartbeatTime":%q}]}}`, time.Now().Format(time.RFC3339))
 	_, err := env.Core.CoreV1().Nodes().PatchStatus(k.ctx, node, patch)
 	k.check(err)
 	pods, err := podLister.List(labels.Everything())

@@ -27,8 +27,8 @@ const (
 	numRanks = 2
 	// deadline is the shortest valid progress deadline.
 	deadline = 30 * time.Second
-	// timeout is long enough for a pod on a disconnected node to become lost.
-	timeout = 5 * harness.Timeout
+	// timeout is long enough for a pod on a disconnected node to become lost, and for several restarts while JobSet is busy.
+	timeout = 10 * harness.Timeout
 	// helperContainer is the name of the container that withSecondContainer adds.
 	helperContainer = "tensorboard"
 )

@@ -27,7 +27,6 @@ func TestPairsWithKueue(t *testing.T) {
 }
 
 func runPairs(t *testing.T, q queue) {
-	waitForTurn := newTurnstile()
 	for _, p := range harness.ShortOrLong(samplePairs, allPairs()) {
 		t.Run(fmt.Sprintf("%s,%s,%s", p.first.name, p.second.name, p.timing), func(t *testing.T) {
 			waitForTurn(t, p.first, p.second)

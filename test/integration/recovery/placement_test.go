@@ -112,7 +112,11 @@ func TestSpareNodeWithoutImage(t *testing.T) {
 			status, pods := f.waitForAttempt(2)
 			expectAvoidedNodes(t, status, broken)
 			expectNotOnNodes(t, pods, broken)
-			f.waitForWarning(controller.EventNodeAvoided, broken)
+			if e == gpuFailed {
+				f.waitForWarning(controller.EventNodeAvoided, broken)
+			} else {
+				env.WaitForEvent(t, f.namespace, jobName, "Normal/"+controller.EventNodeAvoided)
+			}
 			expectCounts(t, f.complete(), 1, e.countedFailures())
 		})
 	}

@@ -40,7 +40,6 @@ func TestFailureTable(t *testing.T) {
 		t.Logf("With backoffLimit:\n%s", &withLimit)
 	})
 
-	waitForTurn := newTurnstile()
 	t.Run("cells", func(t *testing.T) {
 		for _, s := range shapes {
 			for _, e := range harness.ShortOrLong(s.alwaysWithoutLimit, events) {
@@ -79,21 +78,22 @@ func TestFailureTable(t *testing.T) {
 	}
 }
 
-// newTurnstile returns a function that makes a test of the given events parallel, and waits until it may run. JobSet has
-// one worker, so its delays grow with the number of active tests. Tests that lose a node are mostly idle.
-func newTurnstile() func(*testing.T, ...*event) {
-	active := make(chan struct{}, 16)
-	idle := make(chan struct{}, 32)
+// JobSet has one worker, so its delays grow with the number of active tests. Tests that lose a node are mostly idle.
+var (
+	activeSlots = make(chan struct{}, 16)
+	idleSlots   = make(chan struct{}, 32)
+)
 
-	return func(t *testing.T, events ...*event) {
-		t.Parallel()
-		slots := active
-		if slices.Contains(events, nodeLost) {
-			slots = idle
-		}
-		slots <- struct{}{}
-		t.Cleanup(func() { <-slots })
+// waitForTurn makes a test of the given events parallel, and waits until it may run.
+func waitForTurn(t *testing.T, events ...*event) {
+	t.Parallel()
+
+	slots := activeSlots
+	if slices.Contains(events, nodeLost) {
+		slots = idleSlots
 	}
+	slots <- struct{}{}
+	t.Cleanup(func() { <-slots })
 }
 
 // cell runs one event against one TrainJob or JobSet.
