@@ -188,7 +188,7 @@ var labelDocs = []struct {
 	},
 	{
 		label:  "cause",
-		text:   "`status.lastFailure.category`: `Disruption`, `NodeFault`, `Preflight`, `Unschedulable`, `Stall` or `Error`.",
+		text:   "`status.lastFailure.category`: `Disruption`, `SuspectedDisruption`, `NodeFault`, `Preflight`, `Unschedulable`, `Stall` or `Error`.",
 		values: toStrings(failureCategories),
 	},
 	{

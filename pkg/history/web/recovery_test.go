@@ -33,7 +33,8 @@ func TestStalledJobPage(t *testing.T) {
 			}
 			page := newTestServer(t, change).get(t, "/jobs/llama-uid", http.StatusOK)
 			for _, want := range append(times,
-				"900 seconds", "NoProgress since", "Training is stalled", "Last failure: KeyError: HF_TOKEN=(masked) (pod 3)", "in &lt;module&gt;\nKeyError: HF_TOKEN=(masked)",
+				"900 seconds", "NoProgress since", "Training is stalled", "Last failure: KeyError: HF_TOKEN=(masked) (pod 3)",
+				"in &lt;module&gt;\nKeyError: HF_TOKEN=(masked)",
 			) {
 				if !strings.Contains(page, want) {
 					t.Errorf("the page does not contain %q", want)

@@ -168,19 +168,19 @@ func TestJobSetRestartStatus(t *testing.T) {
 	env.NewRuntime(t, namespace, spec)
 	env.NewTrainJob(t, namespace, "a")
 	for attempt := 1; attempt <= 3; attempt++ {
-		prefix := fmt.Sprintf("(attempt %d): ", attempt)
+		number := fmt.Sprintf("(attempt %d)", attempt)
 		harness.Eventually(t, 2*harness.Timeout, func() string {
 			status := env.TrainJob(t, namespace, "a").Status
 			if !harness.HasReason(&status, trainer.ReasonWaitingForPods) || len(env.ListActivePods(t, namespace, "a", "node")) != 2 {
 				return fmt.Sprintf("got reason %s and message %q, want WaitingForPods with 2 active pods", status.Reason, status.Message)
 			}
-			if _, cause, found := strings.Cut(status.Message, prefix); attempt > 1 && (!found || !strings.Contains(cause, "a-node-0")) {
-				return fmt.Sprintf("got message %q, want %q and the name of the failed pod", status.Message, prefix)
+			if cause, _, found := strings.Cut(status.Message, number); attempt > 1 && (!found || !strings.HasPrefix(cause, "Exit code 1 (pod ")) {
+				return fmt.Sprintf("got message %q, want the error and its pod before %q", status.Message, number)
 			}
 			return ""
 		})
 		if attempt > 1 {
-			waitForWarning(t, namespace, "Restarted", prefix)
+			waitForWarning(t, namespace, "Restarted", number)
 		}
 		releasePods(t, namespace, "a")
 	}
