@@ -65,6 +65,7 @@ func TestWaitForReplacementNode(t *testing.T) {
 			})
 			return len(unscheduled) == 1 && s.BlockedBy != nil && s.BlockedBy.Name == unscheduled[0].Name
 		})
+		time.Sleep(eventGap) // The rendezvous waits for minutes, so the timestamps show that the pod had to wait.
 		kubelet.exitContainer(f.waitForPods(1)[0], mainContainer, rendezvousTimeout)
 
 		status := f.waitFor("a restart", func(s *trainer.TrainJobStatus) bool { return s.Restarts == attempt })
