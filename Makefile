@@ -186,7 +186,7 @@ BENCHFLAGS :=
 
 .PHONY: bench
 bench: export TRAINJOB_CLUSTER_KUBERNETES := $(or $(K8S),pinned)
-bench: ## Benchmark the controller and check its performance targets (about half an hour).
+bench: ## Benchmark the controller and check its performance targets.
 	@$(LOCALCLUSTER) build
 	@CGO_ENABLED=0 go build -o .local/bench/bench ./test/performance
 	@CGO_ENABLED=0 .local/bench/bench $(if $(SCENARIOS),-scenarios $(SCENARIOS)) $(if $(N),-n $(N)) $(if $(RUNS),-runs $(RUNS)) \
