@@ -2187,8 +2187,9 @@ spec:
                                                           rule: self == oldSelf
                                                       tolerations:
                                                         description: tolerations are
-                                                          appended to the pod's tolerations,
-                                                          without duplicates.
+                                                          added to the pod's, and
+                                                          override them for the same
+                                                          taint.
                                                         items:
                                                           properties:
                                                             effect:
