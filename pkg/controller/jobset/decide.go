@@ -156,8 +156,11 @@ func outdatedJobs(o *observation) []*podinfo.Job {
 
 	isOutdated := func(child *podinfo.Job) bool {
 		rjob := rjobs[child.ReplicatedJob]
-		aboutToComplete := child.SuccessCriteriaMet && !child.Finished
-		if rjob == nil || aboutToComplete || !child.DeletionTimestamp.IsZero() {
+
+		// Recreating a Job that only waits for its pods to stop would erase its result.
+		hasResult := child.SuccessCriteriaMet || !child.FailedAt.IsZero()
+		aboutToFinish := hasResult && !child.Finished
+		if rjob == nil || aboutToFinish || !child.DeletionTimestamp.IsZero() {
 			return false
 		}
 
