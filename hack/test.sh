@@ -157,15 +157,10 @@ suite_scheduling() {
   use_pinned_kubernetes
   build_cluster kueue
 
-  # These tests mostly wait for node timeouts, so they run beside the others.
-  (
-    if [[ -n $(list_tests test/integration/recovery Kueue) ]]; then
-      integration_test ./test/integration/recovery -run "${RUN:-Kueue}" -kueue
-    fi
-    exit "$exit_code"
-  ) &
   integration_test "${scheduling_packages[@]}"
-  wait $! || exit_code=1
+  if [[ -n $(list_tests test/integration/recovery Kueue) ]]; then
+    integration_test ./test/integration/recovery -run "${RUN:-Kueue}" -kueue
+  fi
 }
 
 suite_install() {
