@@ -35,6 +35,8 @@ var commands = map[string]string{
 	"sudo make e2e": ciRunnerPrefix + "make e2e",
 	"eval \"$(make": "hack/demo.TestLocalControlPlaneCommands",
 
+	"TRAINJOB_SEED=1 go test ./test/integration/model": "test/integration/model.TestInvariants",
+
 	"make e2e-cluster": "test/e2e.TestExistingCluster",
 
 	"kubectl trainjob run":    "test/e2e.TestPluginRun",
