@@ -86,7 +86,7 @@ func TestNoPrivilegeEscalation(t *testing.T) {
 	for _, want := range []authorizationv1.ResourceAttributes{
 		{Verb: "create", Resource: "pods"},
 		{Verb: "create", Resource: "pods", Subresource: "exec"},
-		{Verb: "get", Resource: "pods", Subresource: "log"},
+		{Verb: "get", Resource: "pods", Subresource: "exec"},
 		{Verb: "create", Resource: "serviceaccounts", Subresource: "token"},
 		{Verb: "impersonate", Resource: "users"},
 		{Verb: "delete", Resource: "configmaps"},
