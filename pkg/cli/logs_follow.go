@@ -20,6 +20,8 @@ const (
 	// logGracePeriod is how long a log stream can continue after its pod is gone or has outlived its attempt. The stream of a
 	// pod on a lost node never ends by itself.
 	logGracePeriod = 30 * time.Second
+	// exitGracePeriod is how long the server has to end a followed log after the container has exited.
+	exitGracePeriod = 5 * time.Second
 	// reconnectInterval is the delay before a log is requested again.
 	reconnectInterval = time.Second
 	// maxLogFailures is the number of failed requests in a row that causes a warning.
@@ -51,18 +53,24 @@ type logStream struct {
 	end   func()
 	// abandon cancels the stream after logGracePeriod.
 	abandon func()
-	printer *logPrinter
+	// following is the context of the requests that follow the log. markExited cancels it after exitGracePeriod.
+	following  context.Context
+	markExited func()
+	printer    *logPrinter
 }
 
 func newLogStream(ctx context.Context, printer *logPrinter) (context.Context, *logStream) {
 	ctx, cancel := context.WithCancel(ctx)
+	following, stopFollowing := context.WithCancel(ctx)
 	ended := make(chan struct{})
 
 	return ctx, &logStream{
-		ended:   ended,
-		end:     sync.OnceFunc(func() { close(ended) }),
-		abandon: sync.OnceFunc(func() { time.AfterFunc(logGracePeriod, cancel) }),
-		printer: printer,
+		ended:      ended,
+		end:        sync.OnceFunc(func() { close(ended) }),
+		abandon:    sync.OnceFunc(func() { time.AfterFunc(logGracePeriod, cancel) }),
+		following:  following,
+		markExited: sync.OnceFunc(func() { time.AfterFunc(exitGracePeriod, stopFollowing) }),
+		printer:    printer,
 	}
 }
 
@@ -212,7 +220,9 @@ func (f *follower) endStreams(pods []corev1.Pod) {
 		}
 
 		stream.end()
-		if !exited.Has(pod) {
+		if exited.Has(pod) {
+			stream.markExited()
+		} else {
 			stream.abandon()
 		}
 	}
@@ -225,7 +235,7 @@ func (f *follower) stream(ctx context.Context, s *logStream, pod, container stri
 	for ctx.Err() == nil {
 		isLast := s.hasEnded()
 
-		err := f.cluster.printLog(ctx, pod, f.podLogOptions(container), s.printer)
+		err := f.request(ctx, s, pod, container)
 		switch {
 		case f.stdout.hasFailed() || apierrors.IsForbidden(err):
 			f.abort(err)
@@ -255,6 +265,18 @@ func (f *follower) stream(ctx context.Context, s *logStream, pod, container stri
 		case <-time.After(reconnectInterval):
 		}
 	}
+}
+
+// request prints one response. If the server has not ended the log of an exited container, the rest is read without following.
+func (f *follower) request(ctx context.Context, s *logStream, pod, container string) error {
+	options := f.podLogOptions(container)
+	if s.following.Err() == nil {
+		return f.cluster.printLog(s.following, pod, options, s.printer)
+	}
+
+	options.Follow = false
+
+	return f.cluster.printLog(ctx, pod, options, s.printer)
 }
 
 // isLogGone reports whether the pod is deleted, or the kubelet has no such container.

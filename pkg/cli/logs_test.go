@@ -1,7 +1,11 @@
 package cli
 
 import (
+	"context"
+	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +15,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 
 	"github.com/trainjob/controller/test/util/builders"
 )
@@ -98,4 +104,34 @@ func TestLogStreamOfLostPodIsClosed(t *testing.T) {
 			t.Error("closed the stream of the current pod")
 		}
 	})
+}
+
+func TestFollowedLogThatNeverEnds(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintln(w, "2026-01-01T00:00:01Z first")
+		if r.URL.Query().Has("follow") {
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+
+			return
+		}
+		fmt.Fprintln(w, "2026-01-01T00:00:02Z last")
+	}))
+	defer server.Close()
+
+	var out strings.Builder
+	logs := &logOptions{options: &options{}, follow: true, tail: -1}
+	logs.stdout = &writer{out: &out}
+	f := logs.newFollower(&cluster{core: kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL}), namespace: "ns"}, "a")
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	ctx, stream := newLogStream(ctx, &logPrinter{out: logs.stdout})
+	stream.end()
+	stream.markExited()
+	f.stream(ctx, stream, "pod", "node")
+
+	if want := "first\nlast\n"; out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
+	}
 }
