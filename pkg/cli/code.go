@@ -39,6 +39,8 @@ func addCodePatch(job *trainer.TrainJob, replicatedJob string) *trainer.PodSpecP
 		Template: &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: pod}}},
 	}
 
+	// The manifest may have been exported from an earlier run.
+	job.Spec.RuntimePatches = slices.DeleteFunc(job.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool { return p.Manager == codeManager })
 	job.Spec.RuntimePatches = append(job.Spec.RuntimePatches, trainer.RuntimePatch{
 		Manager: codeManager,
 		TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
