@@ -110,7 +110,7 @@ func formatAge(at metav1.Time, now time.Time) string {
 	if at.IsZero() {
 		return "unknown"
 	}
-	return duration.HumanDuration(now.Sub(at.Time))
+	return duration.HumanDuration(max(now.Sub(at.Time), 0)) // A node's clock can be ahead.
 }
 
 // textIf returns text if cond is true, and "" otherwise.
