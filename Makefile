@@ -87,6 +87,7 @@ verify: ## Verify generated files, the architecture and formatting.
 	CGO_ENABLED=0 go test -count 1 $(GENERATED_DOCS)
 	hack/update-reference.sh --verify
 	hack/verify-chart.sh
+	hack/verify-pytorch-version.sh
 
 .PHONY: lint
 lint: ## Run golangci-lint, actionlint and Ruff. The first run installs them, which takes a few minutes.

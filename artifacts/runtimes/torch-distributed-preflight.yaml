@@ -55,7 +55,7 @@ spec:
                     requests: {cpu: 100m, memory: 64Mi}
                 containers:
                 - name: node
-                  image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
+                  image: docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime
                   terminationMessagePolicy: FallbackToLogsOnError
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}

@@ -4,7 +4,7 @@
 # Exits with status 3 if they are not cached and there is no conda client on PATH.
 set -euo pipefail
 
-# This PyTorch version is older than the one in the bundled runtime images. JAX needs a separate environment
+# The bundled runtimes must use this version of PyTorch, which make verify checks. JAX needs a separate environment
 # because it links against a different version of Abseil.
 torch=(python=3.12 'pytorch-cpu=2.13.0=cpu_generic*' transformers=5.17.0 accelerate=1.13.0 scikit-learn=1.9.1 'py-xgboost=3.4.2=cpu*')
 jax=(python=3.12 jax=0.10.2 'jaxlib=0.10.2=cpu*' scikit-learn=1.9.1)
