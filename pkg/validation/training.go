@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"regexp"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -23,12 +22,6 @@ import (
 // networkDeviceRegexp matches common extended resources that are not accelerators.
 var networkDeviceRegexp = regexp.MustCompile(`(?i)rdma|roce|hca|sriov|infiniband|mlnx|/efa$|/pod-eni$|^networking\.|fuse$`)
 
-var (
-	pythonRegexp = regexp.MustCompile(`(^|/)python[0-9.]*$`)
-	// launcherRegexp matches an argument that names a distributed launcher or passes on its environment variables.
-	launcherRegexp = regexp.MustCompile(`torch\.distributed|torchrun|torchelastic|accelerate|deepspeed|PET_`)
-)
-
 // warnAboutTrainingConfig warns about settings that allow the pods to start but prevent training from running as intended.
 func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
 	policy := runtime.Spec.MLPolicy
@@ -42,10 +35,10 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 		r.warn(trainerPath.Child("command"), "not set, so the default command of image %s runs and the TrainJob may complete without training; "+
 			"set command or image", node.Image)
 	}
-	if framework.Name(policy) == "torch" && getTrainer(job).NumProcPerNode == nil {
-		if name := findUncountedAccelerator(&node.Resources); name != "" {
-			r.warn(trainerPath.Child("numProcPerNode"),
-				"defaults to the number of CPUs, because %s is not counted as a GPU; set it to the number of accelerators per pod", name)
+	if node != nil {
+		r.warnAboutCommand(policy, objects, node)
+		if getTrainer(job).NumProcPerNode == nil {
+			r.warnAboutDefaultProcessCount(policy, node)
 		}
 	}
 
@@ -53,10 +46,7 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 	if !isDistributed {
 		return
 	}
-	if framework.Name(policy) == "torch" && runsPythonWithoutLauncher(node) {
-		r.warn(trainerPath.Child("command"), "runs %s without torchrun, so RANK and WORLD_SIZE are not set and each pod trains "+
-			"independently; start the script with torchrun", truncateValue(node.Command[0]))
-	}
+
 	if spec.Network != nil && !ptr.Deref(spec.Network.EnableDNSHostnames, true) {
 		r.warn(runtimeNamePath, "%s disables network.enableDNSHostnames, so the training pods cannot resolve each other's host names",
 			describeRuntime(job))
@@ -67,17 +57,6 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 				"set dnsPolicy to ClusterFirstWithHostNet in the runtime", name)
 		}
 	}
-}
-
-// runsPythonWithoutLauncher reports whether a container starts Python directly, with no sign that it sets up distributed training.
-func runsPythonWithoutLauncher(node *corev1.Container) bool {
-	if len(node.Command) == 0 || !pythonRegexp.MatchString(node.Command[0]) {
-		return false
-	}
-	setsRank := slices.ContainsFunc(node.Env, func(env corev1.EnvVar) bool {
-		return env.Name == "RANK" || env.Name == "NODE_RANK"
-	})
-	return !setsRank && !slices.ContainsFunc(slices.Concat(node.Command, node.Args), launcherRegexp.MatchString)
 }
 
 // lacksTrainingCode reports whether the training container runs the default command of a general-purpose image. A runtime

@@ -84,12 +84,7 @@ func TestTrainingWarnings(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			review := ValidateCreate(makeTrainJob(tc.job), tc.runtime)
-			if tc.want == "" {
-				expectValid(t, "create", review)
-			} else if len(review.Errors) > 0 || len(review.Warnings) != 1 || !strings.Contains(review.Warnings[0], tc.want) {
-				t.Errorf("got %q, want one warning containing %q", messages(review), tc.want)
-			}
+			expectWarning(t, ValidateCreate(makeTrainJob(tc.job), tc.runtime), tc.want)
 		})
 	}
 }

@@ -58,6 +58,14 @@ func (r *Review) warnAboutProgressDeadline(parent *field.Path, seconds *int32, o
 	}
 }
 
+// warnAboutUndetectedHangs warns about a command that does not load the worker hook, on which the progress deadline relies.
+func (r *Review) warnAboutUndetectedHangs(node *corev1.Container) {
+	if bypass := WorkerHookBypass(node); bypass != "" {
+		r.warn(trainerPath.Child("command"), "%s, so the progress deadline does not detect hangs unless the code reports progress; "+
+			"use torchrun SCRIPT, which loads the worker hook", bypass)
+	}
+}
+
 // warnAboutConflicts warns about fields that two managers set to different values.
 func (r *Review) warnAboutConflicts(patches []trainer.RuntimePatch) {
 	type setting struct {
@@ -87,6 +95,7 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 		r.warn(runtimeNamePath, "%s is deprecated and will be removed (label %s); use another runtime for new TrainJobs",
 			describeRuntime(job), trainer.LabelSupport)
 	}
+
 	spec := &objects.JobSet.Spec
 	overrides := getTrainer(job)
 	defaults := ptr.Deref(runtime.Spec.RunPolicy, trainer.RunPolicy{})
@@ -95,12 +104,14 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 		r.warn(runtimeNamePath, "%s "+msgNoTrainerJob, describeRuntime(job))
 		return
 	}
+
 	r.warnAboutTrainingConfig(job, runtime, objects)
 	r.warnAboutSharedClaims(runtime.Spec.MLPolicy, objects)
 	r.warnAboutSchedulerName(job, &runtime.Spec, objects)
 	if framework.Name(runtime.Spec.MLPolicy) == "mpi" {
 		r.warnAboutMPI(job, &runtime.Spec, objects)
 	}
+
 	node := framework.FindNodeContainer(spec, objects.TrainerJob)
 	if node == nil {
 		return
@@ -113,6 +124,11 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 		r.warn(trainerPath.Child("numProcPerNode"),
 			"%d has no effect with the runtime's framework (%s); remove it, or use a runtime with torch, mpi or flux",
 			*overrides.NumProcPerNode, cmp.Or(name, "none"))
+	}
+
+	hasProgressDeadline := job.Spec.ProgressDeadlineSeconds != nil || defaults.ProgressDeadlineSeconds != nil
+	if hasProgressDeadline && trainjob.HasWorkerHook(objects.JobSet) {
+		r.warnAboutUndetectedHangs(node)
 	}
 
 	r.warnAboutKueueResources(job, node)

@@ -1,0 +1,140 @@
+package validation
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+// expectWarning checks that a review has one warning that contains want, or none if want is "".
+func expectWarning(t *testing.T, review Review, want string) {
+	t.Helper()
+	if want == "" {
+		expectValid(t, "create", review)
+	} else if len(review.Errors) > 0 || len(review.Warnings) != 1 || !strings.Contains(review.Warnings[0], want) {
+		t.Errorf("got %q, want one warning containing %q", messages(review), want)
+	}
+}
+
+func TestCommandWarnings(t *testing.T) {
+	const (
+		gpus  = "nvidia.com/gpu: 4"
+		gaudi = "habana.ai/gaudi: 8"
+	)
+
+	mpi := makeRuntime(builders.MPISpec())
+	plain := makeRuntime(builders.PlainSpec())
+	withPolicy := func(source trainer.MLPolicySource) *runtimesnapshot.Runtime {
+		return torch(func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.MLPolicySource = source })
+	}
+	elastic := withPolicy(trainer.MLPolicySource{
+		Torch: &trainer.TorchMLPolicySource{ElasticPolicy: &trainer.ElasticPolicy{MinNodes: 1, MaxNodes: 4}},
+	})
+	flux := withPolicy(trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}})
+	jax := withPolicy(trainer.MLPolicySource{JAX: &trainer.JAXMLPolicySource{}})
+	xgboost := withPolicy(trainer.MLPolicySource{XGBoost: &trainer.XGBoostMLPolicySource{}})
+
+	for _, tc := range []struct {
+		// command may be followed by other fields of spec.trainer.
+		command string
+		// runtime defaults to PyTorch, and nodes to 2.
+		runtime *runtimesnapshot.Runtime
+		nodes   int
+		limits  string
+		want    string
+	}{
+		// The pods do not train together.
+		{command: `[torchrun, --standalone, a.py]`, want: "--standalone gives each pod its own rendezvous"},
+		{command: `[bash, -ec, "cd /src\n# Use torchrun\ntorchrun \\\n --standalone a.py"]`, want: "--standalone"},
+		{command: `[python, -m, torch.distributed.run, --nnodes, "1", a.py]`, want: "admits fewer pods"},
+		{command: `[torchrun, "--rdzv_endpoint=localhost:0", a.py]`, want: "on localhost"},
+		{command: `[torchrun, --rdzv-backend=c10d, a.py]`, want: "without an endpoint"},
+		{command: `[torchrun, --node_rank=0, a.py]`, want: "the same rank"},
+		{command: `[sh, -c, "pip install accelerate && A=b python a.py 2>&1 | tee log"]`, want: "runs python without torchrun"},
+		{command: `[python, a.py, --deepspeed, ds.json]`, want: "runs python without torchrun"},
+		{command: `[python3, -c, wrapper], args: [python, a.py]`, want: "runs python without torchrun"},
+		{command: `[accelerate, launch, a.py]`, want: "runs accelerate without torchrun"},
+		{command: `[accelerate, launch, --num_machines=2, --machine_rank=0, a.py]`, want: "the same --machine_rank"},
+		{command: `[deepspeed, a.py]`, want: "without a hostfile"},
+		{command: `[python, a.py]`, runtime: mpi, want: "only the launcher trains"},
+		{command: `[torchrun, a.py]`, runtime: plain, want: "does not configure"},
+
+		// Training cannot start.
+		{command: `[torchrun a.py]`, want: "the name of one executable"},
+		{command: `[sh, -c, torchrun, a.py]`, want: "without its arguments"},
+		{command: `[torchrun, python, a.py]`, want: "the name of the script"},
+		{command: `[torchrun, --nnodes=4, a.py]`, want: "waits for more pods"},
+		{command: `[torchrun, --master-addr, 127.0.0.1, a.py]`, want: "cannot reach pod 0"},
+		{command: `[torchrun, --nnodes=$PET_NNODES, a.py]`, want: "no shell expands"},
+		{command: `[sh, -c, "torchrun --node_rank=$RANK a.py"]`, want: "RANK is not set"},
+		{command: `[torchrun, --nproc-per-node=8, a.py]`, limits: gpus, want: "more processes (8) than the pod has GPUs (4)"},
+
+		// Accelerators are idle.
+		{command: `[python, a.py]`, nodes: 1, limits: gpus, want: "one process for the pod's 4 GPUs"},
+		{command: `[torchrun, --nproc_per_node=1, a.py]`, limits: gpus, want: "--nproc-per-node=4"},
+		{command: `[torchrun, a.py]`, runtime: plain, nodes: 1, limits: gpus, want: "--nproc-per-node=4"},
+		{command: `[mpirun, a]`, runtime: mpi, limits: gaudi, want: "defaults to one process"},
+		{command: `[a]`, runtime: flux, limits: gpus, want: "each pod has 4 accelerators"},
+		{command: `[a]`, runtime: xgboost, limits: gaudi, want: "one worker per pod"},
+
+		// The command is correct, or its effect is not evident.
+		{command: `[torchrun, --standalone, a.py]`, nodes: 1},
+		{command: `[torchrun, a.py, --standalone, --nnodes=1]`},
+		{command: `[torchrun, -m, --, a, --standalone]`},
+		{command: `[torchrun, --nnodes=2, --node-rank=$(PET_NODE_RANK), a.py]`, limits: gpus},
+		{command: `[torchrun, --node-rank=$(RANK), a.py], env: [{name: RANK, value: $(PET_NODE_RANK)}]`},
+		{command: `[torchrun, "--nnodes=1:4", --rdzv-backend=c10d, --node-rank=0, a.py]`, runtime: elastic},
+		{command: `[torchrun, --no-python, python, a.py]`},
+		{command: `[torchrun, --nproc-per-node=8, a.py]`, limits: gaudi},
+		{command: `[torchrun, a.py], numProcPerNode: 1`, limits: gpus},
+		{command: `[sh, -c, "if test $N = 1; then torchrun --standalone a.py; else torchrun a.py; fi"]`},
+		{command: `[sh, -c, "RANK=$PET_NODE_RANK; torchrun --node-rank $RANK --master-port ${MASTER_PORT:-1} a.py"]`},
+		{command: `[sh, -c, "torchrun a.py && python export.py"]`},
+		{command: `[sh, -c, "./train.sh; python export.py"]`},
+		{command: `[sh, -c, "python download.py && make train"]`},
+		{command: `[python3, -c, wrapper], args: [make, train]`},
+		{command: `[], args: [python, a.py]`},
+		{command: `[accelerate, launch, a.py]`, limits: gpus},
+		{command: `[deepspeed, --hostfile=/etc/mpi/hostfile, a.py]`, runtime: mpi},
+		{command: `[mpirun, python, a.py]`, runtime: mpi, limits: gpus},
+		{command: `[python, a.py]`, runtime: jax, limits: gpus},
+	} {
+		t.Run(tc.command, func(t *testing.T) {
+			job := makeTrainJob(fmt.Sprintf(`spec: {trainer: {numNodes: %d, resourcesPerNode: {limits: {%s}}, command: %s}}`,
+				cmp.Or(tc.nodes, 2), tc.limits, tc.command))
+			expectWarning(t, ValidateCreate(job, cmp.Or(tc.runtime, torch())), tc.want)
+		})
+	}
+}
+
+func withHook(spec *trainer.TrainingRuntimeSpec) {
+	spec.MLPolicy.Torch.WorkerHook = trainer.WorkerHookEnabled
+}
+
+func TestUndetectedHangWarning(t *testing.T) {
+	withDeadline := func(spec *trainer.TrainingRuntimeSpec) {
+		spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(600))}
+	}
+
+	for command, want := range map[string]string{
+		`[python, a.py]`: "runs python without torchrun, so the progress deadline does not detect hangs",
+		`[bash, -c, "cd /src && deepspeed a.py"]`: "runs deepspeed without torchrun",
+		`[torchrun, --no_python, ./train]`:        "passes --no-python",
+		`[torchrun, --run-path, /a.py]`:           "passes --run-path",
+		`[torchrun, a.py]`:                        "",
+		`[accelerate, launch, --multi_gpu, a.py]`: "",
+		`[bash, train.sh]`:                        "",
+	} {
+		t.Run(command, func(t *testing.T) {
+			job := `spec: {trainer: {numNodes: 1, command: ` + command + `}}`
+			expectWarning(t, ValidateCreate(makeTrainJob(job), torch(withHook)), "")
+			expectWarning(t, ValidateCreate(makeTrainJob(job), torch(withHook, withDeadline)), want)
+			expectWarning(t, ValidateCreate(makeTrainJob(job, `spec: {progressDeadlineSeconds: 600}`), torch(withHook)), want)
+		})
+	}
+}
