@@ -52,6 +52,7 @@ linters:
           allow:
             - $gostd
             - github.com/trainjob/controller/apis/
+            - github.com/trainjob/controller/artifacts
             - github.com/trainjob/controller/pkg/preflight/report
             - github.com/trainjob/controller/pkg/render
             - github.com/trainjob/controller/pkg/runtimesnapshot

@@ -7,3 +7,8 @@ import "embed"
 //
 //go:embed crds/trainer.*.yaml
 var CRDs embed.FS
+
+// Runtimes holds the bundled ClusterTrainingRuntimes on which converted PyTorchJobs are based, as runtimes/NAME.yaml.
+//
+//go:embed runtimes/torch-distributed.yaml runtimes/torch-elastic.yaml
+var Runtimes embed.FS

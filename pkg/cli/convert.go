@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,7 @@ import (
 
 func newConvertCommand(o *options) *cobra.Command {
 	var files []string
+	var podTemplate string
 	cmd := &cobra.Command{
 		Use:   "convert (NAME... | -f FILE...)",
 		Short: "Convert a PyTorchJob to a TrainJob",
@@ -38,7 +40,12 @@ it and prints no objects. Objects of other API groups in the files are printed u
 				return errors.New("specify either the name of a PyTorchJob or files with -f")
 			}
 
-			c := &conversion{options: o}
+			settings := convert.Options{PodTemplate: strings.ToLower(podTemplate)}
+			if !slices.Contains([]string{"", "master", "worker"}, settings.PodTemplate) {
+				return fmt.Errorf("invalid --pod-template %q: use master or worker", podTemplate)
+			}
+
+			c := &conversion{options: o, settings: settings}
 			var errs []error
 			for _, name := range args {
 				errs = append(errs, c.addFromCluster(cmd.Context(), name))
@@ -59,13 +66,17 @@ it and prints no objects. Objects of other API groups in the files are printed u
 	}
 
 	cmd.Flags().StringSliceVarP(&files, "filename", "f", nil, "File that contains PyTorchJobs, or - for standard input. Can be repeated.")
+	cmd.Flags().StringVar(&podTemplate, "pod-template", "",
+		"Replica type whose template all pods use if the templates differ: master or worker. By default, both are kept.")
+
 	return cmd
 }
 
 // conversion collects the output of the convert command.
 type conversion struct {
 	*options
-	out bytes.Buffer
+	settings convert.Options
+	out      bytes.Buffer
 	// found reports whether any PyTorchJob was converted.
 	found bool
 }
@@ -135,7 +146,7 @@ func (c *conversion) addObject(source string, object *unstructured.Unstructured)
 		return c.print(object)
 	}
 
-	result, err := convert.PyTorchJob(data)
+	result, err := convert.PyTorchJob(data, c.settings)
 	if err != nil {
 		return err
 	}

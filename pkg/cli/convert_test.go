@@ -13,9 +13,10 @@ func TestConvertFiles(t *testing.T) {
 	const job = `{apiVersion: kubeflow.org/v1, kind: PyTorchJob, metadata: {name: bert},
   spec: {pytorchReplicaSpecs: {Master: {template: {spec: {containers: [{name: pytorch, image: x, workingDir: /src}]}}}}}}`
 	for name, tc := range map[string]struct {
-		input     string
-		wantKinds []string
-		wantCode  int
+		input       string
+		podTemplate string
+		wantKinds   []string
+		wantCode    int
 		// wantLog is a substring of standard error.
 		wantLog string
 	}{
@@ -24,6 +25,13 @@ func TestConvertFiles(t *testing.T) {
 			wantKinds: []string{"Secret", "TrainingRuntime", "TrainJob"},
 			wantLog:   "Warning: standard input, document 3: spec.runPolicy.backoffLimit",
 		},
+		"one template for all pods": {
+			input:       strings.Replace(job, "Master:", "Worker: {template: {spec: {containers: [{name: pytorch, image: x}]}}}, Master:", 1),
+			podTemplate: "Worker",
+			wantKinds:   []string{"TrainJob"},
+			wantLog:     "Master.template: these pods now run with the worker's values for spec.containers[0].workingDir",
+		},
+		"unknown template": {input: job, podTemplate: "chief", wantCode: 1, wantLog: `invalid --pod-template "chief"`},
 		"list": {
 			input:     `{apiVersion: v1, kind: List, items: [` + job + `]}`,
 			wantKinds: []string{"TrainingRuntime", "TrainJob"},
@@ -42,7 +50,8 @@ func TestConvertFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			streams, in, out, errOut := genericiooptions.NewTestIOStreams()
 			in.WriteString(tc.input)
-			if code := Run([]string{"convert", "-f", "-"}, streams); code != tc.wantCode || !strings.Contains(errOut.String(), tc.wantLog) {
+			code := Run([]string{"convert", "-f", "-", "--pod-template", tc.podTemplate}, streams)
+			if code != tc.wantCode || !strings.Contains(errOut.String(), tc.wantLog) {
 				t.Errorf("got exit code %d and messages:\n%s\nwant %d and %q", code, errOut, tc.wantCode, tc.wantLog)
 			}
 			var kinds []string

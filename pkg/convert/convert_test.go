@@ -40,7 +40,7 @@ func convertYAML(t *testing.T, text string) (*Result, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return PyTorchJob(data)
+	return PyTorchJob(data, Options{})
 }
 
 func mustConvert(t *testing.T, text string) *Result {
@@ -61,6 +61,14 @@ func TestGolden(t *testing.T) {
 			elasticPolicy: {minReplicas: 1, maxReplicas: 4, maxRestarts: 9, nProcPerNode: 2, rdzvBackend: etcd, rdzvHost: etcd,
 				rdzvConf: [{key: a, value: b}, {key: c, value: d}],
 				metrics: [{type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 80}}}]}`),
+		"state-across-restarts": manifest(uniform(`{
+			initContainers: [{name: clean, image: x, volumeMounts: [{name: output, mountPath: /output}, {name: cache, mountPath: /cache}]},
+				{name: proxy, image: x, restartPolicy: Always}],
+			containers: [{name: pytorch, image: x, volumeMounts: [{name: output, mountPath: /output}, {name: cache, mountPath: /cache},
+				{name: local, mountPath: /local}, {name: shm, mountPath: /dev/shm}]}],
+			tolerations: [{key: node.kubernetes.io/unreachable, operator: Exists}],
+			volumes: [{name: output, persistentVolumeClaim: {claimName: output}}, {name: cache, emptyDir: {}},
+				{name: local, hostPath: {path: /mnt}}, {name: shm, emptyDir: {medium: Memory, sizeLimit: 1Gi}}]}`)),
 		"from-cluster": `{apiVersion: kubeflow.org/v1, kind: PyTorchJob, status: {startTime: now},
 			metadata: {name: bert, namespace: nlp, uid: u, resourceVersion: "7", labels: {kueue.x-k8s.io/queue-name: q},
 				annotations: {team: nlp, kubectl.kubernetes.io/last-applied-configuration: x}},
@@ -112,6 +120,43 @@ func TestEveryContainerGetsTheRendezvous(t *testing.T) {
 	}
 }
 
+func TestListOrder(t *testing.T) {
+	const (
+		volumes        = `{containers: [{name: pytorch, image: x}], volumes: [%s, %s]}`
+		env            = `{containers: [{name: pytorch, image: x, env: [%s, %s]}]}`
+		initContainers = `{containers: [{name: pytorch, image: x}], initContainers: [%s, %s]}`
+	)
+
+	for _, tc := range []struct {
+		pod, a, b  string
+		wantMerged bool
+	}{
+		{pod: volumes, a: `{name: a, emptyDir: {}}`, b: `{name: b, emptyDir: {}}`, wantMerged: true},
+		{pod: env, a: `{name: A}`, b: `{name: B}`, wantMerged: true},
+		{pod: env, a: `{name: A}`, b: `{name: B, value: $(A)}`},
+		{pod: initContainers, a: `{name: a, image: x}`, b: `{name: b, image: x}`},
+	} {
+		result := mustConvert(t, manifest(replicas(fmt.Sprintf(tc.pod, tc.a, tc.b), fmt.Sprintf(tc.pod, tc.b, tc.a))))
+		if merged := result.Job.Spec.Trainer != nil; merged != tc.wantMerged {
+			t.Errorf("with %s and %s swapped, merged = %t, want %t", tc.a, tc.b, merged, tc.wantMerged)
+		}
+	}
+}
+
+func TestSharedMemory(t *testing.T) {
+	for fields, wantMounts := range map[string]int{
+		`serviceAccountName: a`: 1,
+		`hostIPC: true`:         0,
+		`volumes: [{name: dshm, hostPath: {path: /mnt}}]`: 0,
+	} {
+		result := mustConvert(t, manifest(uniform(`{containers: [{name: pytorch, image: x}], `+fields+`}`)))
+		pod := result.Runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
+		if mounts := pod.Containers[0].VolumeMounts; len(mounts) != wantMounts {
+			t.Errorf("with %s, got mounts %v, want %d", fields, mounts, wantMounts)
+		}
+	}
+}
+
 func TestHostnames(t *testing.T) {
 	for argument, want := range map[string]string{
 		"--master=bert-master-0:23456":        "--master=bert-node-0-0.bert:23456",
@@ -154,12 +199,12 @@ func TestWarnings(t *testing.T) {
 	plain := uniform(plainPod)
 	// Each key is the start of a warning.
 	for want, spec := range map[string]string{
-		container + ".args[0]: if bert-worker is part of a host name": withContainer(`args: [bert-worker-$i]`),
-		container + ".args[0]: if this computes a host name":          withContainer(`args: ["${JOB}-master-0"]`),
-		container + ".args[0]: reads the pod's name":                  withContainer(`args: ["${HOSTNAME##*-}"]`),
-		container + ".args[0]: overrides torchrun's rendezvous":       withContainer(`args: [--rdzv_backend=etcd]`),
-		container + ".env[0]: PET_NNODES is not copied":               withContainer(`env: [{name: PET_NNODES, value: "9"}]`),
-		container + ".env[0]: A is set more than once":                withContainer(`env: [{name: A, value: a}, {name: A, value: b}]`),
+		container + ".args[0]: if bert-worker is part of a host name":  withContainer(`args: [bert-worker-$i]`),
+		container + ".args[0]: if this computes a host name":           withContainer(`args: ["${JOB}-master-0"]`),
+		container + ".args[0]: reads the pod's name":                   withContainer(`args: ["${HOSTNAME##*-}"]`),
+		container + ".args[0]: overrides torchrun's rendezvous":        withContainer(`args: [--rdzv_backend=etcd]`),
+		container + ".env[0]: the container gets the TrainJob's value": withContainer(`env: [{name: PET_NNODES, value: "9"}]`),
+		container + ".env[0]: A is set more than once":                 withContainer(`env: [{name: A, value: a}, {name: A, value: b}]`),
 		container + ".env[0].valueFrom.fieldRef.fieldPath: the pods no longer get the label training.kubeflow.org/replica-index": withContainer(
 			`env: [{name: A, valueFrom: {fieldRef: {fieldPath: "metadata.labels['training.kubeflow.org/replica-index']"}}}]`),
 		"spec.pytorchReplicaSpecs.Master.template: MASTER_PORT is still 1234": withContainer(`ports: [{name: pytorchjob-port, containerPort: 1234}]`),
@@ -168,7 +213,9 @@ func TestWarnings(t *testing.T) {
 		"spec.runPolicy.cleanPodPolicy: finished pods remain":                 plain + `, runPolicy: {cleanPodPolicy: All}`,
 		"spec.runPolicy.schedulingPolicy: the pods are not gang-scheduled":    plain + `, runPolicy: {schedulingPolicy: {minAvailable: 3}}`,
 		"spec.runPolicy.schedulingPolicy: uses coscheduling":                  plain + `, runPolicy: {schedulingPolicy: {scheduleTimeoutSeconds: 9}}`,
-		"spec.runPolicy.schedulingPolicy.minAvailable: the gang size":         plain + `, runPolicy: {schedulingPolicy: {queue: q, minAvailable: 1}}`,
+		"spec.runPolicy.schedulingPolicy.minAvailable: no pod starts":         plain + `, runPolicy: {schedulingPolicy: {queue: q, minAvailable: 1}}`,
+		"spec.pytorchReplicaSpecs.Master.template.metadata.annotations[a.io/pytorch]: no longer applies": strings.ReplaceAll(
+			plain, "template: {", "template: {metadata: {annotations: {a.io/pytorch: x}}, "),
 		"in the TrainJob, spec.runtimeRef.name: the pods of replicatedJob node do not use the cluster's DNS": uniform(
 			`{hostNetwork: true, containers: [{name: pytorch, image: x}]}`),
 	} {
@@ -194,13 +241,14 @@ func TestErrors(t *testing.T) {
 		specs + `.Master.restartPolicy: Invalid value: "Always"`: manifest(strings.Replace(plain, "Master: {", "Master: {restartPolicy: Always, ", 1)),
 		specs + `.Master.template.spec.containers[0].resources.limits.cpu: Invalid value: "$CPUS"`: manifest(
 			withContainer(`resources: {limits: {cpu: $CPUS}}`)),
-		specs + ".Worker.template.spec.containers[0].image: Forbidden": manifest(different + `, elasticPolicy: {}`),
-		specs + ".Worker.template: Forbidden":                          manifest(different + `, runPolicy: {schedulingPolicy: {queue: q}}`),
-		`spec.nprocPerNode: Invalid value: "gpu"`:                      manifest(plain + `, nprocPerNode: gpu`),
-		"spec.elasticPolicy: Invalid value: 3":                         manifest(plain + `, elasticPolicy: {maxReplicas: 2}`),
-		"spec.elasticPolicy.standalone: Invalid value":                 manifest(plain + `, elasticPolicy: {standalone: true}`),
-		"spec.runPolicy.managedBy: Invalid value":                      manifest(plain + `, runPolicy: {managedBy: example.com/other}`),
-		"in the TrainJob, metadata.name: Invalid value":                strings.Replace(manifest(plain), "bert", strings.Repeat("a", 55), 1),
+		specs + ".Worker.template: Forbidden: may not differ from the Master in an": manifest(different + `, elasticPolicy: {}`),
+		specs + ".Worker.template: Forbidden":                                       manifest(different + `, runPolicy: {schedulingPolicy: {queue: q}}`),
+		specs + ".Master.template.spec.containers[pytorch].image: Required":         manifest(uniform(`{containers: [{name: pytorch}]}`)),
+		`spec.nprocPerNode: Invalid value: "gpu"`:                                   manifest(plain + `, nprocPerNode: gpu`),
+		"spec.elasticPolicy: Invalid value: 3":                                      manifest(plain + `, elasticPolicy: {maxReplicas: 2}`),
+		"spec.elasticPolicy.standalone: Invalid value":                              manifest(plain + `, elasticPolicy: {standalone: true}`),
+		"spec.runPolicy.managedBy: Invalid value":                                   manifest(plain + `, runPolicy: {managedBy: example.com/other}`),
+		"in the TrainJob, metadata.name: Invalid value":                             strings.Replace(manifest(plain), "bert", strings.Repeat("a", 55), 1),
 	} {
 		if _, err := convertYAML(t, text); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("got error %v, want one that starts with %q", err, want)

@@ -63,9 +63,9 @@ func (c *converter) mergeEnv(added, own []corev1.EnvVar, reserved []string, path
 		case slices.Contains(added, env):
 			continue
 		case overridden.Has(env.Name):
-			c.warn(path.Index(i), "%s is not copied, because it is set for you", env.Name)
+			c.warn(path.Index(i), "the container gets the TrainJob's value of %s instead of this one", env.Name)
 		case slices.ContainsFunc(own[i+1:], func(later corev1.EnvVar) bool { return later.Name == env.Name }):
-			c.warn(path.Index(i), "%s is set more than once, and only its last value is copied", env.Name)
+			c.warn(path.Index(i), "%s is set more than once, and references to it no longer get this value", env.Name)
 		default:
 			merged = append(merged, env)
 		}

@@ -17,6 +17,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/render/gang"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
 // defaultBackoffLimit replaces the unlimited retries of a PyTorchJob without a backoff limit. It is the default of a Job.
@@ -39,7 +41,7 @@ func (c *converter) convertRunPolicy() {
 
 	if policy.ActiveDeadlineSeconds != nil {
 		c.warn(runPolicyPath.Child("activeDeadlineSeconds"),
-			"now includes the time that the TrainJob is suspended or queued, unless the controller has --active-deadline-from=resume")
+			"the TrainJob can now run out of time while it is suspended or queued, unless the controller has --active-deadline-from=resume")
 	}
 	if policy.CleanPodPolicy == "All" {
 		c.warn(runPolicyPath.Child("cleanPodPolicy"), "finished pods remain until the TrainJob is deleted; set ttlSecondsAfterFinished")
@@ -83,12 +85,12 @@ func (c *converter) convertRestartPolicy() {
 	switch {
 	case !retries:
 		limit = new(int32(0))
-		c.warn(path, "set to 0 for restartPolicy Never; an eviction or a lost node restarts the TrainJob instead of failing it")
+		c.warn(path, "a crash still fails the TrainJob and now stops all of its pods, but an eviction or a lost node restarts it")
 	case limit == nil:
 		limit = new(int32(defaultBackoffLimit))
-		c.warn(path, "set to %d instead of unlimited, and counts restarts of the whole TrainJob instead of single containers", *limit)
+		c.warn(path, "the TrainJob fails after %d restarts instead of retrying forever, and each restart replaces all pods", *limit)
 	default:
-		c.warn(path, "counts restarts of the whole TrainJob instead of single containers")
+		c.warn(path, "the TrainJob fails after %d restarts, each of which replaces all pods instead of restarting one container", *limit)
 	}
 
 	c.Job.Spec.BackoffLimit = limit
@@ -114,7 +116,7 @@ func (c *converter) convertScheduling() {
 			c.Runtime.Spec.Template.Annotations = map[string]string{gang.VolcanoQueueAnnotation: policy.Queue}
 		}
 		if policy.ScheduleTimeoutSeconds != nil {
-			c.warn(path.Child("scheduleTimeoutSeconds"), "not copied, because Volcano has no such timeout")
+			c.warn(path.Child("scheduleTimeoutSeconds"), "the pods wait for Volcano without a timeout")
 		}
 	case policy.ScheduleTimeoutSeconds != nil || strings.Contains(pod.SchedulerName, "scheduler-plugins"):
 		source.Coscheduling = &trainer.CoschedulingPodGroupPolicySource{ScheduleTimeoutSeconds: policy.ScheduleTimeoutSeconds}
@@ -125,21 +127,24 @@ func (c *converter) convertScheduling() {
 		if policy.MinAvailable != nil || len(policy.MinResources) > 0 {
 			c.warn(path, "the pods are not gang-scheduled, because no scheduler is named; "+
 				"set schedulerName to volcano or scheduler-plugins-scheduler, and convert again")
+		} else if c.nodes > 1 && !trainjob.IsQueued(c.Job) {
+			c.warn(path, "if your cluster gang-schedules every PyTorchJob, some pods can now start and hold resources while others wait; "+
+				"configure gang scheduling in the runtime")
 		}
 		return
 	}
 
 	if !c.isUniform() {
 		c.errs = append(c.errs, field.Forbidden(c.groups[1].path,
-			"may not differ from the Master with gang scheduling; use one template for both"))
+			"may not differ from the Master with gang scheduling; pass --pod-template to use one template for all pods"))
 	}
 
 	c.Runtime.Spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: source}
 	if ptr.Deref(policy.MinAvailable, c.nodes) != c.nodes || c.source.Spec.ElasticPolicy != nil {
-		c.warn(path.Child("minAvailable"), "the gang size is the number of training pods, or minReplicas with an elastic policy")
+		c.warn(path.Child("minAvailable"), "no pod starts until all of them fit, or minReplicas with an elastic policy")
 	}
 	if len(policy.MinResources) > 0 {
-		c.warn(path.Child("minResources"), "not copied, because the gang's resources are computed from its pods")
+		c.warn(path.Child("minResources"), "the gang now waits for the resources that its pods request instead")
 	}
 }
 
@@ -155,7 +160,7 @@ func (c *converter) convertPriorityClass(class string, path *field.Path) {
 			continue
 		case "":
 			group.template.Spec.PriorityClassName = class
-			c.warn(path, "now also applies to the pods")
+			c.warn(path, "the pods now also have this priority, so they can preempt other pods")
 		default:
 			c.reject(path, class, "must match the pods' priorityClassName %s, because a gang has the priority of its pods", own)
 		}
@@ -175,12 +180,10 @@ func (c *converter) convertElasticPolicy() {
 			minNodes, maxNodes)
 	}
 
-	c.Runtime.Spec.MLPolicy.NumNodes = &c.nodes
-	c.Runtime.Spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{
-		MinNodes:    minNodes,
-		MaxNodes:    maxNodes,
-		MaxRestarts: policy.MaxRestarts,
-	}
+	elastic := c.Runtime.Spec.MLPolicy.Torch.ElasticPolicy
+	elastic.MinNodes = minNodes
+	elastic.MaxNodes = maxNodes
+	elastic.MaxRestarts = cmp.Or(policy.MaxRestarts, elastic.MaxRestarts)
 
 	c.warn(elasticPath, "the TrainJob completes when pod 0 succeeds, and scaling requires JobSet's ElasticJobSet feature gate")
 	if policy.Standalone {
@@ -190,23 +193,16 @@ func (c *converter) convertElasticPolicy() {
 		c.warn(elasticPath, "minReplicas and maxReplicas now default to %d, which includes the Master, so the world size grows", c.nodes)
 	}
 	if policy.MaxRestarts == nil {
-		c.warn(elasticPath.Child("maxRestarts"), "defaults to 10 instead of 0")
+		c.warn(elasticPath.Child("maxRestarts"), "torchrun now restarts failed workers up to %d times instead of exiting", *elastic.MaxRestarts)
+	}
+	if len(policy.RDZVConf) == 0 && minNodes < maxNodes {
+		c.warn(elasticPath.Child("rdzvConf"), "once minReplicas have joined, training starts sooner without the other pods; "+
+			"set last_call_timeout to 30 to wait as long as before")
 	}
 
-	ignored := []struct {
-		name  string
-		isSet bool
-	}{
-		{name: "rdzvBackend", isSet: cmp.Or(policy.RDZVBackend, "c10d") != "c10d"},
-		{name: "rdzvHost", isSet: policy.RDZVHost != ""},
-		{name: "rdzvPort", isSet: policy.RDZVPort != 0},
-		{name: "rdzvId", isSet: policy.RDZVID != ""},
-	}
-	for _, setting := range ignored {
-		if setting.isSet {
-			c.warn(elasticPath.Child(setting.name), "not copied: pod 0 hosts a c10d rendezvous on port %d, "+
-				"and all pods restart if it is lost", framework.RendezvousPort)
-		}
+	if cmp.Or(policy.RDZVBackend, "c10d") != "c10d" || policy.RDZVHost != "" || policy.RDZVPort != 0 || policy.RDZVID != "" {
+		c.warn(elasticPath, "the pods no longer use your rendezvous backend, host, port or ID: pod 0 hosts a c10d rendezvous on port %d, "+
+			"and all pods restart if it is lost", framework.RendezvousPort)
 	}
 
 	if len(policy.Metrics) > 0 {
@@ -246,7 +242,10 @@ func (c *converter) processCount() string {
 	return cmp.Or(c.source.Spec.NprocPerNode, "auto")
 }
 
-var processFlagRegexp = regexp.MustCompile(`--nproc[-_]per[-_]node`)
+var (
+	processFlagRegexp = regexp.MustCompile(`--nproc[-_]per[-_]node`)
+	torchrunRegexp    = regexp.MustCompile(`torchrun|torch\.distributed`)
+)
 
 // convertProcessCount sets numProcPerNode. Without it, a TrainJob runs one process per GPU, or else per requested CPU.
 func (c *converter) convertProcessCount() {
@@ -264,7 +263,8 @@ func (c *converter) convertProcessCount() {
 	case err == nil && count > 0:
 		c.Job.Spec.Trainer.NumProcPerNode = new(int32(count))
 	case value == "auto" || value == device:
-		if !hasGPUs && !hasArgument(node, processFlagRegexp) {
+		mayUseTorchrun := validation.WorkerHookBypass(node) == "" || hasArgument(node, torchrunRegexp)
+		if mayUseTorchrun && !hasGPUs && !hasArgument(node, processFlagRegexp) {
 			c.warn(nprocPath, "if the pods run torchrun, it starts one process per requested CPU instead of one per CPU of the machine")
 		}
 	default:

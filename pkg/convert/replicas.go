@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
@@ -90,7 +91,7 @@ func (c *converter) readReplicas() {
 		return
 	}
 
-	if c.hasMaster && c.nodes > 1 {
+	if c.hasMaster && c.nodes > 1 && c.source.Spec.ElasticPolicy == nil {
 		c.warn(replicasPath, "the TrainJob completes when all pods have succeeded, not only the Master; make sure that the Workers exit")
 	}
 
@@ -112,6 +113,9 @@ func (c *converter) normalizeTemplate(group *podGroup) {
 	if other := framework.FindContainer(pod.Containers, trainer.ContainerNode); other != nil && other != node {
 		c.reject(group.path.Child("spec", "containers"), other.Name, "this name is reserved for the training container; rename the container")
 	}
+	if node.Image == "" {
+		c.errs = append(c.errs, field.Required(group.path.Child("spec", "containers").Key(node.Name).Child("image"), ""))
+	}
 	node.Name = trainer.ContainerNode
 
 	port := int32(defaultMasterPort)
@@ -125,48 +129,88 @@ func (c *converter) normalizeTemplate(group *podGroup) {
 	c.masterPort = cmp.Or(c.masterPort, port) // The Master comes first.
 }
 
-// mergeGroups replaces the groups with one, if they have the same pod template.
+// mergeGroups replaces the groups with one, if they have the same pod template or the options select one.
 func (c *converter) mergeGroups() {
-	first := c.groups[0]
-	last := c.groups[len(c.groups)-1]
-	difference := firstDifference(toUnstructured(&first.template), toUnstructured(&last.template), last.path)
-	switch {
-	case difference == nil:
-		first.name = trainer.ContainerNode
-		first.replicas = c.nodes
-		c.groups = c.groups[:1]
-	case c.source.Spec.ElasticPolicy != nil:
-		c.errs = append(c.errs, field.Forbidden(difference, "may not differ from the Master in an elastic TrainJob; use one template for both"))
-	default:
-		c.warn(difference, "differs from the Master, so the runtime has two replicated jobs and holds all settings; "+
-			"use one template for both to get spec.trainer and indexes in the status")
+	const fix = "pass --pod-template=master or --pod-template=worker to use one template for all pods"
+
+	kept := c.groups[0]
+	other := c.groups[len(c.groups)-1]
+	if other.name == c.options.PodTemplate {
+		kept, other = other, kept
 	}
+
+	differences := strings.Join(findDifferences(canonicalize(&kept.template), canonicalize(&other.template), nil), ", ")
+	switch {
+	case differences == "":
+	case kept.name == c.options.PodTemplate:
+		c.warn(other.path, "these pods now run with the %s's values for %s", kept.name, differences)
+	case c.source.Spec.ElasticPolicy != nil:
+		c.errs = append(c.errs, field.Forbidden(other.path, "may not differ from the Master in an elastic TrainJob ("+differences+"); "+fix))
+		return
+	default:
+		c.warn(other.path, "differs from the Master in %s, so hangs are not detected, the status names no rank, "+
+			"and the Kubeflow SDK finds no logs; "+fix, differences)
+		return
+	}
+
+	kept.name = trainer.ContainerNode
+	kept.replicas = c.nodes
+	c.groups = []*podGroup{kept}
 }
 
-// firstDifference returns the path of the first field that differs between two unstructured values, or nil.
-func firstDifference(a, b any, path *field.Path) *field.Path {
+// canonicalize returns an unstructured copy of a template in which the lists whose order has no effect are sorted.
+func canonicalize(template *corev1.PodTemplateSpec) map[string]any {
+	template = template.DeepCopy()
+	pod := &template.Spec
+	sortBy(pod.Volumes, func(volume corev1.Volume) string { return volume.Name })
+	sortBy(pod.Tolerations, func(toleration corev1.Toleration) string { return toleration.Key })
+	sortBy(pod.ImagePullSecrets, func(secret corev1.LocalObjectReference) string { return secret.Name })
+
+	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
+		sortBy(container.VolumeMounts, func(mount corev1.VolumeMount) string { return mount.MountPath })
+		sortBy(container.Ports, func(port corev1.ContainerPort) int32 { return port.ContainerPort })
+
+		// An environment variable can refer only to earlier ones.
+		if !slices.ContainsFunc(container.Env, func(env corev1.EnvVar) bool { return strings.Contains(env.Value, "$(") }) {
+			sortBy(container.Env, func(env corev1.EnvVar) string { return env.Name })
+		}
+	}
+
+	return toUnstructured(template)
+}
+
+func sortBy[T any, K cmp.Ordered](items []T, key func(T) K) {
+	slices.SortStableFunc(items, func(a, b T) int { return cmp.Compare(key(a), key(b)) })
+}
+
+// findDifferences returns the paths of the fields that differ between two unstructured values. It compares lists as a whole,
+// except for those of containers.
+func findDifferences(a, b any, path *field.Path) []string {
 	if reflect.DeepEqual(a, b) {
 		return nil
 	}
 
-	switch a := a.(type) {
-	case map[string]any:
-		b, _ := b.(map[string]any)
-		for _, key := range slices.Concat(slices.Sorted(maps.Keys(a)), slices.Sorted(maps.Keys(b))) {
-			if found := firstDifference(a[key], b[key], path.Child(key)); found != nil {
-				return found
-			}
+	var paths []string
+	mapA, _ := a.(map[string]any)
+	mapB, _ := b.(map[string]any)
+	for _, key := range sets.List(sets.KeySet(mapA).Union(sets.KeySet(mapB))) {
+		listA, _ := mapA[key].([]any)
+		listB, _ := mapB[key].([]any)
+		if key != "containers" || len(listA) != len(listB) {
+			paths = append(paths, findDifferences(mapA[key], mapB[key], path.Child(key))...)
+			continue
 		}
-	case []any:
-		b, _ := b.([]any)
-		for i := range min(len(a), len(b)) {
-			if found := firstDifference(a[i], b[i], path.Index(i)); found != nil {
-				return found
-			}
+
+		for i := range listA {
+			paths = append(paths, findDifferences(listA[i], listB[i], path.Child(key).Index(i))...)
 		}
 	}
 
-	return path
+	if len(paths) == 0 {
+		return []string{path.String()}
+	}
+
+	return paths
 }
 
 func toUnstructured(template *corev1.PodTemplateSpec) map[string]any {

@@ -85,7 +85,7 @@ func (tr *training) submitPyTorchJob(spec string, pod corev1.PodSpec) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	result, err := convert.PyTorchJob(data)
+	result, err := convert.PyTorchJob(data, convert.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

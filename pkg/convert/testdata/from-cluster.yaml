@@ -48,25 +48,32 @@ Runtime:
   apiVersion: trainer.kubeflow.org/v1alpha1
   kind: TrainingRuntime
   metadata:
+    labels:
+      trainer.kubeflow.org/framework: torch
     name: bert
     namespace: nlp
   spec:
     mlPolicy:
+      numNodes: 3
       torch:
         envInjection:
           targets:
           - containerNames:
             - logs
             jobName: node
+        workerHook: Enabled
     podGroupPolicy:
       volcano: {}
+    runPolicy:
+      backoffLimit: 3
     template:
       metadata:
         annotations:
           scheduling.volcano.sh/queue-name: research
       spec:
         replicatedJobs:
-        - name: node
+        - groupName: default
+          name: node
           replicas: 1
           template:
             metadata:
@@ -75,7 +82,10 @@ Runtime:
             spec:
               backoffLimit: 0
               template:
-                metadata: {}
+                metadata:
+                  annotations:
+                    cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+                    karpenter.sh/do-not-disrupt: "true"
                 spec:
                   containers:
                   - env:
@@ -92,19 +102,43 @@ Runtime:
                     image: logs
                     name: logs
                     resources: {}
-                  - name: node
+                  - image: x
+                    name: node
                     resources: {}
+                    terminationMessagePolicy: FallbackToLogsOnError
                   priorityClassName: high
                   restartPolicy: Never
                   schedulerName: volcano
+                  tolerations:
+                  - effect: NoExecute
+                    key: node.kubernetes.io/unreachable
+                    operator: Exists
+                    tolerationSeconds: 60
+                  - effect: NoExecute
+                    key: node.kubernetes.io/not-ready
+                    operator: Exists
+                    tolerationSeconds: 60
 Warnings:
 - 'metadata.uid: the PyTorchJob exists in a cluster, and the TrainJob runs it again;
   suspend or delete the PyTorchJob first, and remove any node selector that Kueue
   added'
 - 'spec.pytorchReplicaSpecs: the TrainJob completes when all pods have succeeded,
   not only the Master; make sure that the Workers exit'
-- 'spec.runPolicy.activeDeadlineSeconds: now includes the time that the TrainJob is
-  suspended or queued, unless the controller has --active-deadline-from=resume'
-- 'spec.runPolicy.backoffLimit: counts restarts of the whole TrainJob instead of single
-  containers'
-- 'spec.runPolicy.schedulingPolicy.priorityClass: now also applies to the pods'
+- 'spec.runPolicy.activeDeadlineSeconds: the TrainJob can now run out of time while
+  it is suspended or queued, unless the controller has --active-deadline-from=resume'
+- 'spec.runPolicy.backoffLimit: the TrainJob fails after 2 restarts, each of which
+  replaces all pods instead of restarting one container'
+- 'spec.runPolicy.schedulingPolicy.priorityClass: the pods now also have this priority,
+  so they can preempt other pods'
+- 'spec.pytorchReplicaSpecs.Master.template.spec.containers[0]: container logs is
+  not restarted on its own if it fails, and the pod cannot succeed until it exits;
+  make it an init container with restartPolicy Always'
+- 'spec.pytorchReplicaSpecs: Services, NetworkPolicies and scripts that use the old
+  pod names, the training.kubeflow.org labels or the container name no longer find
+  the pods: pod 0 is now NAME-node-0-0.NAME, and its container is node'
+- 'spec.pytorchReplicaSpecs: unless the template specifies otherwise, the pods leave
+  an unreachable node after 60 seconds instead of 300, and autoscalers do not consolidate
+  their nodes'
+- 'spec.pytorchReplicaSpecs: the Workers no longer wait for the Master to be ready,
+  so they can start before its init containers finish, and fail if they do not retry
+  the connection, as in old PyTorch versions'

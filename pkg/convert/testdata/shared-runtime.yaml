@@ -29,10 +29,23 @@ Runtime: null
 Warnings:
 - 'spec.pytorchReplicaSpecs: the TrainJob completes when all pods have succeeded,
   not only the Master; make sure that the Workers exit'
-- 'spec.runPolicy.backoffLimit: set to 6 instead of unlimited, and counts restarts
-  of the whole TrainJob instead of single containers'
-- 'spec.nprocPerNode: if the pods run torchrun, it starts one process per requested
-  CPU instead of one per CPU of the machine'
-- 'spec.pytorchReplicaSpecs.Master.template: the TrainJob uses ClusterTrainingRuntime
-  torch-distributed, whose pod settings also apply; the bundled one enlarges /dev/shm,
-  enables the worker hook and leaves an unreachable node after 60 seconds'
+- 'spec.runPolicy.backoffLimit: the TrainJob fails after 6 restarts instead of retrying
+  forever, and each restart replaces all pods'
+- 'spec.runPolicy.schedulingPolicy: if your cluster gang-schedules every PyTorchJob,
+  some pods can now start and hold resources while others wait; configure gang scheduling
+  in the runtime'
+- 'spec.pytorchReplicaSpecs: Services, NetworkPolicies and scripts that use the old
+  pod names, the training.kubeflow.org labels or the container name no longer find
+  the pods: pod 0 is now NAME-node-0-0.NAME, and its container is node'
+- 'spec.pytorchReplicaSpecs: unless the template specifies otherwise, the pods leave
+  an unreachable node after 60 seconds instead of 300, and autoscalers do not consolidate
+  their nodes'
+- 'spec.pytorchReplicaSpecs: the Workers no longer wait for the Master to be ready,
+  so they can start before its init containers finish, and fail if they do not retry
+  the connection, as in old PyTorch versions'
+- 'spec.pytorchReplicaSpecs.Master.template: runs python without torchrun, so hangs
+  are not detected, even with a progress deadline, unless the code reports progress;
+  use torchrun SCRIPT, which loads the worker hook'
+- 'spec.pytorchReplicaSpecs.Master.template: the TrainJob requires ClusterTrainingRuntime
+  torch-distributed, and gets any pod settings that an administrator has added to
+  it'
