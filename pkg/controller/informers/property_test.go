@@ -202,7 +202,10 @@ func makeRandomChange(f *ct.Fixture, random *rand.Rand) {
 
 	switch {
 	case js != nil && js.Status.TerminalState == "" && random.IntN(3) > 0:
-		f.Set(randomProgress(js, random, metav1.NewTime(f.Clock.Now()))...)
+		// Wait for the controllers after each object, or they could delete the next one while it is being replaced.
+		for _, obj := range randomProgress(js, random, metav1.NewTime(f.Clock.Now())) {
+			f.Set(obj)
+		}
 	case js != nil && random.IntN(4) == 0:
 		f.Delete(pick(random, append(listChildren(f), js)...))
 	default:
