@@ -159,18 +159,34 @@ func TestPreflightNodeExclusion(t *testing.T) {
 			}
 
 			fail(t, bad)
-			if moved := waitForReplacementPod(t, bad); moved.Spec.NodeName == bad.Spec.NodeName {
+			moved := waitForReplacementPod(t, bad)
+			wantRestarts := int32(2)
+			wantExcluded := []trainer.ExcludedNode{{Name: bad.Spec.NodeName, Reason: reason}}
+			event := "NodeExcluded"
+
+			// Without a check that confirms the fault, the node is only avoided. So is the only other node, because of the first
+			// failure. The scheduler can therefore choose either, and then a second fault excludes the faulty one.
+			isConfirmed := reason != "PreflightStartError"
+			switch {
+			case isConfirmed:
+			case moved.Spec.NodeName == bad.Spec.NodeName:
+				fail(t, moved)
+				moved = waitForReplacementPod(t, moved)
+				wantRestarts++
+			default:
+				wantExcluded = nil
+				event = "NodeAvoided"
+			}
+
+			if moved.Spec.NodeName == bad.Spec.NodeName {
 				t.Errorf("the replacement pod was scheduled on the faulty node %s", bad.Spec.NodeName)
 			}
 			status := env.TrainJob(t, namespace, "a").Status
-			want := []trainer.ExcludedNode{{Name: bad.Spec.NodeName, Reason: reason}}
-			event := "NodeExcluded"
-			if reason == "PreflightStartError" { // No check has confirmed the fault.
-				want = nil
-				event = "NodeAvoided"
+			if status.Restarts != wantRestarts {
+				t.Errorf("got %d restarts, want %d", status.Restarts, wantRestarts)
 			}
-			if r := status.Recovery; status.Restarts != 2 || r == nil || r.CountedFailures != 1 || !slices.Equal(r.ExcludedNodes, want) {
-				t.Errorf("got %d restarts and status.recovery %+v, want 2 restarts, 1 counted failure and excluded nodes %v", status.Restarts, r, want)
+			if r := status.Recovery; r == nil || r.CountedFailures != 1 || !slices.Equal(r.ExcludedNodes, wantExcluded) {
+				t.Errorf("got status.recovery %+v, want 1 counted failure and excluded nodes %v", r, wantExcluded)
 			}
 			waitForWarning(t, namespace, event, bad.Spec.NodeName)
 		})
