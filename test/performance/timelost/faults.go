@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/trainjob/controller/test/util/nodes"
 )
 
 const (
@@ -29,7 +31,9 @@ const (
 type fault struct {
 	name string
 	// node runs the pod with index 1, which the fault affects.
-	node               string
+	node string
+	// breakNode is set for a node fault.
+	breakNode          func(*nodes.Cluster, string) error
 	gracePeriodSeconds *int64
 	// target is the most time that the bundled runtime may lose. If relative is true, it adds to the other runtime's time.
 	target   time.Duration
@@ -37,20 +41,31 @@ type fault struct {
 }
 
 var (
-	exception     = &fault{name: "Exception", node: secondNode, target: 6 * time.Second, relative: true}
-	eviction      = &fault{name: "Eviction", node: secondNode, relative: true}
-	hang          = &fault{name: "Hang", node: secondNode, target: (progressDeadlineSeconds + 13) * time.Second}
-	dead          = &fault{name: "Dead node", node: deadNode, target: nodeTarget}
-	disconnected  = &fault{name: "Disconnected node", node: disconnectedNode, target: nodeTarget}
-	deadLongGrace = withLongGracePeriod(*dead)
-
-	disconnectedLongGrace = withLongGracePeriod(*disconnected)
+	exception = &fault{name: "Exception", node: secondNode, target: 6 * time.Second, relative: true}
+	eviction  = &fault{name: "Eviction", node: secondNode, relative: true}
+	hang      = &fault{name: "Hang", node: secondNode, target: (progressDeadlineSeconds + 13) * time.Second}
 )
 
-func withLongGracePeriod(f fault) *fault {
+// nodeFaults each have their own node, so that the minutes of waiting for them overlap with all other measurements.
+var nodeFaults = []*fault{
+	deadNode("n3"),
+	withLongGracePeriod(deadNode("n4")),
+	disconnectedNode("n5"),
+	withLongGracePeriod(disconnectedNode("n6")),
+}
+
+func deadNode(node string) *fault {
+	return &fault{name: "Dead node", node: node, breakNode: (*nodes.Cluster).KillNode, target: nodeTarget}
+}
+
+func disconnectedNode(node string) *fault {
+	return &fault{name: "Disconnected node", node: node, breakNode: (*nodes.Cluster).Disconnect, target: nodeTarget}
+}
+
+func withLongGracePeriod(f *fault) *fault {
 	f.name += fmt.Sprintf(", %d s grace period", longGracePeriodSeconds)
 	f.gracePeriodSeconds = new(longGracePeriodSeconds)
-	return &f
+	return f
 }
 
 // report prints the results, and returns an error if a target was missed.
@@ -58,7 +73,7 @@ func report(out io.Writer, trials []*trial) error {
 	fmt.Fprintf(out, "| Fault | %s | %s | Target |\n|---|---|---|---|\n", bundled, likeTrainer)
 
 	var missed []string
-	for _, f := range []*fault{exception, eviction, hang, dead, deadLongGrace, disconnected, disconnectedLongGrace} {
+	for _, f := range append([]*fault{exception, eviction, hang}, nodeFaults...) {
 		ours := resultsOf(trials, f, bundled)
 		theirs := resultsOf(trials, f, likeTrainer)
 

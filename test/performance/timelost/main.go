@@ -15,18 +15,21 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/trainjob/controller/test/e2e/testbed"
 	"github.com/trainjob/controller/test/util/harness"
 	"github.com/trainjob/controller/test/util/nodes"
 )
 
-// Each node fault has its own node, so that the minutes of waiting for them overlap with all other measurements.
+// These nodes stay healthy.
 const (
-	firstNode        = "n1"
-	secondNode       = "n2"
-	deadNode         = "n3"
-	disconnectedNode = "n4"
+	firstNode  = "n1"
+	secondNode = "n2"
 )
+
+// nodeFaultInterval keeps the TrainJobs from restarting at the same time, because all nodes share this machine's CPUs.
+const nodeFaultInterval = 35 * time.Second
 
 var (
 	runs  = flag.Int("runs", 1, "Number of exceptions and of evictions to measure for each runtime.")
@@ -38,7 +41,10 @@ func main() {
 	if *runs < 1 {
 		log.Fatalf("-runs is %d: set it to at least 1", *runs)
 	}
-	nodes.Names = []string{firstNode, secondNode, deadNode, disconnectedNode}
+	nodes.Names = []string{firstNode, secondNode}
+	for _, f := range nodeFaults {
+		nodes.Names = append(nodes.Names, f.node)
+	}
 
 	ctx := context.Background()
 	build := func() error { return testbed.Build(ctx, testbed.BaseImages()) }
@@ -87,13 +93,14 @@ func run(ctx context.Context, environment nodes.Environment) error {
 }
 
 func (b *benchmark) deployOnHealthyNodes(ctx context.Context) error {
-	if out, err := b.env.TryKubectl(ctx, "cordon", deadNode, disconnectedNode); err != nil {
+	faultyNodes := fmt.Sprintf("--selector=%s notin (%s,%s)", corev1.LabelHostname, firstNode, secondNode)
+	if out, err := b.env.TryKubectl(ctx, "cordon", faultyNodes); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	if err := testbed.Deploy(ctx, b.env, testbed.DeployDir()); err != nil {
 		return err
 	}
-	if out, err := b.env.TryKubectl(ctx, "uncordon", deadNode, disconnectedNode); err != nil {
+	if out, err := b.env.TryKubectl(ctx, "uncordon", faultyNodes); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return nil
@@ -101,7 +108,7 @@ func (b *benchmark) deployOnHealthyNodes(ctx context.Context) error {
 
 // injectSlowFaults injects the faults that only a timeout detects. It returns once the bundled runtime has recovered.
 func (b *benchmark) injectSlowFaults(ctx context.Context) error {
-	for _, f := range []*fault{dead, deadLongGrace, disconnected, disconnectedLongGrace, hang} {
+	for _, f := range slices.Concat(nodeFaults, []*fault{hang}) {
 		for _, runtime := range runtimes {
 			if _, err := b.startTrial(ctx, f, runtime); err != nil {
 				return err
@@ -109,20 +116,17 @@ func (b *benchmark) injectSlowFaults(ctx context.Context) error {
 		}
 	}
 
-	if err := errors.Join(b.touchAll(requestHang, hang), b.touchAll(markInjected, dead, deadLongGrace)); err != nil {
+	if err := b.touchAll(requestHang, hang); err != nil {
 		return err
 	}
-	if err := b.cluster.KillNode(deadNode); err != nil {
-		return err
-	}
-
-	// Keep the TrainJobs of the two nodes from restarting at the same time.
-	time.Sleep(25 * time.Second)
-	if err := b.touchAll(markInjected, disconnected, disconnectedLongGrace); err != nil {
-		return err
-	}
-	if err := b.cluster.Disconnect(disconnectedNode); err != nil {
-		return err
+	for _, f := range nodeFaults {
+		if err := b.touchAll(markInjected, f); err != nil {
+			return err
+		}
+		if err := f.breakNode(b.cluster, f.node); err != nil {
+			return err
+		}
+		time.Sleep(nodeFaultInterval)
 	}
 
 	for _, t := range b.trials {
@@ -133,11 +137,11 @@ func (b *benchmark) injectSlowFaults(ctx context.Context) error {
 	return nil
 }
 
-// touchAll creates a file for each trial of the given faults.
-func (b *benchmark) touchAll(file string, faults ...*fault) error {
+// touchAll creates a file for each trial of a fault.
+func (b *benchmark) touchAll(file string, f *fault) error {
 	var errs []error
 	for _, t := range b.trials {
-		if slices.Contains(faults, t.fault) {
+		if t.fault == f {
 			errs = append(errs, t.touch(file))
 		}
 	}
