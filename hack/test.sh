@@ -18,8 +18,6 @@ integration_packages=(./test/integration/{faults,recovery,controller,stack,webho
 scheduling_packages=(./test/integration/{gang,kueue})
 # Other suites name these packages directly.
 other_packages=(./test/integration/{browser,deploy,model})
-# These integration tests run the commands and examples in the documentation. They belong to the install suite.
-guide_tests='Guide$|^TestDocumented|^TestQuickstart$|^TestPluginDocs$'
 
 # The smoke suite runs these integration tests, which cover the main path. Keep it short, because make test includes it.
 # Each package starts its own control plane.
@@ -99,15 +97,6 @@ list_tests() {
   sed -n 's/^func \(Test[[:alnum:]]*\)(t .*/\1/p' "$1"/*_test.go | grep -E "$2" | grep -E "${run%%/*}" || true
 }
 
-# select_packages prints the directories that have a test that matches a regular expression and RUN. The other packages would
-# start a control plane for nothing.
-select_packages() {
-  local pattern=$1 dir
-  for dir in "${@:2}"; do
-    if [[ -n $(list_tests "$dir" "$pattern") ]]; then echo "$dir"; fi
-  done
-}
-
 # Each suite is a function named suite_NAME, which runs in its own process.
 
 suite_unit() {
@@ -137,20 +126,19 @@ suite_smoke() {
 }
 
 suite_integration() {
-  local packages
-  read -ra packages <<<"$(select_packages . "${integration_packages[@]}" | paste -sd ' ' -)"
+  # A package without a test that matches RUN would start a control plane for nothing.
+  local dir packages=()
+  for dir in "${integration_packages[@]}"; do
+    if [[ -n $(list_tests "$dir" .) ]]; then packages+=("$dir"); fi
+  done
   if [[ ${#packages[@]} == 0 ]]; then
     echo "No integration test matches RUN=$RUN"
     return
   fi
   build_cluster
-  if [[ -n ${RUN:-} ]]; then
-    integration_test "${packages[@]}"
-  else
-    # Start new records for the check of the RBAC rules in make test-all.
-    rm -rf .local/rbac-usage
-    integration_test -skip "$guide_tests" "${packages[@]}"
-  fi
+  # Start new records for the check of the RBAC rules in make test-all.
+  if [[ -z ${RUN:-} ]]; then rm -rf .local/rbac-usage; fi
+  integration_test "${packages[@]}"
 }
 
 suite_scheduling() {
@@ -166,13 +154,6 @@ suite_scheduling() {
 suite_install() {
   build_cluster
   integration_test ./test/integration/deploy
-
-  local dir guides packages
-  read -ra packages <<<"$(select_packages "$guide_tests" "${integration_packages[@]}" | paste -sd ' ' -)"
-  if [[ ${#packages[@]} != 0 ]]; then
-    guides=$(for dir in "${packages[@]}"; do list_tests "$dir" "$guide_tests"; done | paste -sd '|' -)
-    integration_test -run "^($guides)\$" "${packages[@]}"
-  fi
 
   use_pinned_kubernetes
   local helm_tests='Helm(Lifecycle|Template)'
