@@ -50,7 +50,7 @@ else
   test_flags=(-timeout 90m)
   export KUBE_CACHE_MUTATION_DETECTOR=true
 fi
-# make verify runs go vet.
+# make lint runs go vet.
 test_flags+=(-vet=off ${RUN:+-run "$RUN"})
 
 if [[ $RACE == 1 ]] && ! command -v "$(go env CC)" >/dev/null; then

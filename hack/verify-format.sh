@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Verifies that Go code passes gofmt and go vet, and that no file contains a path from a developer's machine.
+# Verifies that Go code passes gofmt, and that no file contains a path from a developer's machine.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -12,9 +12,6 @@ report() {
 unformatted=$(git ls-files -z --cached --others --exclude-standard -- '*.go' |
   while IFS= read -r -d '' file; do if [[ -e $file ]]; then printf '%s\0' "$file"; fi; done | xargs -0r gofmt -l)
 if [[ -n $unformatted ]]; then report "these files need gofmt -w:" "$unformatted"; fi
-
-# Disable cgo, like most other builds, so that the build cache is reused.
-if ! vet=$(CGO_ENABLED=0 go vet ./... 2>&1); then report "go vet failed:" "$vet"; fi
 
 # Look for home and workspace directories. /home/mpiuser is a directory in the MPI runtime images.
 paths=$(git grep -nIE --untracked '(^|[^[:alnum:]_./-])/(home|Users|work|root/go)/[[:alnum:]]' -- ':!hack/verify-format.sh' ':!*.sum' |
