@@ -12,6 +12,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # go test handles Ctrl-C and exits normally, after which bash would continue with the next suite.
 trap 'exit 130' INT
 
+# These packages and their tests start no goroutines, so the race detector would only slow them down.
+pure_packages='/pkg/(convert|inspect|render|runtimesnapshot|trainjob|util/untrusted)(/|$)'
+
 # The slowest packages come first, to reduce the total run time.
 integration_packages=(./test/integration/{faults,recovery,controller,stack,webhook,clients,security,process,migration,progress,api})
 # These packages need the pinned Kubernetes version or Kueue.
@@ -68,11 +71,20 @@ race_test() {
     go_test "$@"
     return
   fi
-  # The YAML parser and SQLite share no memory with the code under test and are ten times slower when instrumented.
-  # The flags go into GOFLAGS so that they also apply to binaries built by tests.
-  local uninstrumented
-  uninstrumented=$(printf ' -gcflags=%s=-race=false' go.yaml.in/yaml/... modernc.org/sqlite/lib modernc.org/libc/...)
-  CGO_ENABLED=1 GOFLAGS="$(go env GOFLAGS)$uninstrumented" go_test -race "$@"
+  # The flags go into GOFLAGS so that they also apply to binaries built by tests. For each package, the last match applies.
+  # Pointer checks and debug information take time, and do not help to find races.
+  local common='-d=checkptr=0 -dwarf=false' flags pattern
+  flags="'-gcflags=all=$common'"
+  # Without inlining, the generated clients and their importers compile much faster.
+  for pattern in k8s.io/api/... k8s.io/client-go/...; do
+    flags+=" '-gcflags=$pattern=$common -l'"
+  done
+  # These libraries share no memory with the code under test, and are ten times slower when instrumented.
+  for pattern in compress/... regexp/... go.yaml.in/yaml/... modernc.org/sqlite/lib modernc.org/libc/...; do
+    flags+=" '-gcflags=$pattern=$common -race=false'"
+  done
+
+  CGO_ENABLED=1 GOFLAGS="$(go env GOFLAGS) $flags" go_test -race "$@"
 }
 
 # build_cluster downloads or builds the control plane binaries in advance, so that this does not count toward test timeouts.
@@ -101,7 +113,16 @@ list_tests() {
 
 suite_unit() {
   # The preflight tests mostly wait for timeouts, so run more tests at once than there are cores.
-  race_test -p $(($(getconf _NPROCESSORS_ONLN) + 1)) -parallel 8 ./apis/... ./cmd/... ./pkg/... ./test/integration/model
+  local flags=(-p $(($(getconf _NPROCESSORS_ONLN) + 1)) -parallel 8) all pure others
+  # The tests have small heaps, so by default they spend much of their time collecting garbage.
+  export GOGC=400
+
+  all=$(go list ./apis/... ./cmd/... ./pkg/... ./test/integration/model)
+  read -ra pure <<<"$(grep -E "$pure_packages" <<<"$all" | paste -sd ' ' -)"
+  read -ra others <<<"$(grep -vE "$pure_packages" <<<"$all" | paste -sd ' ' -)"
+  go_test "${flags[@]}" "${pure[@]}"
+  race_test "${flags[@]}" "${others[@]}"
+
   if ! is_long; then return; fi
   # Failing inputs are written to testdata/fuzz. Commit them with the fix.
   while IFS=': ' read -r file _ target; do

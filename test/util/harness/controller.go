@@ -49,9 +49,8 @@ func build(ctx context.Context, sourceDir, binary, pkg string, race bool) error 
 	cmd := exec.CommandContext(ctx, "go", append(args, pkg)...)
 	cmd.Dir = sourceDir
 	if !race {
-		// Drop per-package -race=false flags. They have no effect here except to cause build cache misses.
-		flags := slices.DeleteFunc(strings.Fields(os.Getenv("GOFLAGS")), func(flag string) bool { return strings.HasSuffix(flag, "=-race=false") })
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS="+strings.Join(flags, " "))
+		// The compiler flags of the race detector's build would cause build cache misses.
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("failed to build %s: %w\n%s", pkg, err, out)
