@@ -152,7 +152,7 @@ test-long: ## Run the integration tests, or the suites in SUITE, with the slow t
 
 # Number of times to run the tests.
 ROUNDS ?= 1
-# SHORT=1 skips the slowest scenarios. With real frameworks, it runs only DDP, recovery from faults and elastic training.
+# SHORT=1 skips the slowest scenarios. With real frameworks, it runs only DDP and its recovery from faults.
 SHORT ?=
 
 .PHONY: e2e

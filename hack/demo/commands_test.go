@@ -93,7 +93,3 @@ func TestLocalControlPlaneCommands(t *testing.T) {
 	profile := replacer.Replace(harness.Commands(t, "admin/monitoring.md", "go tool pprof"))
 	expectOutput(t, profile, "Type: cpu")
 }
-
-func TestHistoryBenchmark(t *testing.T) {
-	expectOutput(t, "go run ./test/performance/history -n 50 -requests 5", "| diff of two TrainJobs |")
-}

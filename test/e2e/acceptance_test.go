@@ -26,7 +26,7 @@ var acceptanceScenarios = []struct {
 	run  func(*acceptance) string
 	slow bool // The scenario does not run with -short.
 }{
-	{name: "Train", run: testTrain},
+	{name: "Train", run: testTrain, slow: true},
 	{name: "Crash", run: testCrash},
 	{name: "Hang", run: testHang},
 	{name: "Evict", run: testEvict},

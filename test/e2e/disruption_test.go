@@ -65,6 +65,7 @@ func waitForReplicas(t *testing.T) {
 }
 
 func TestControlPlaneRestart(t *testing.T) {
+	skipIfShort(t)
 	var before []string
 	s := given(t, "a long-running TrainJob", torchRuntime(), withTwoProcs("-steps=1000000")).
 		when("it is running", expectRunning).
@@ -221,6 +222,7 @@ func TestDeadlineDuringNodePartition(t *testing.T) {
 }
 
 func TestDeadlineDuringFailover(t *testing.T) {
+	skipIfShort(t)
 	restoreOnCleanup(t, func(context.Context) error { return nil }) // The Deployment replaces the replica.
 	const deadline = 20 * time.Second
 	given(t, "a long-running TrainJob with a deadline", torchRuntime(), withTwoProcs("-steps=1000000"), builders.Deadline(int64(deadline.Seconds()))).

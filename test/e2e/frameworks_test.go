@@ -26,13 +26,13 @@ import (
 // TestFrameworkExamples runs the example TrainJobs with the default runtimes. The subtests run in
 // parallel with each other, but not with the timing-sensitive tests, because they use a lot of CPU.
 func TestFrameworkExamples(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutFrameworks(t)
 	for _, tc := range []struct {
-		name  string
-		run   func(*testing.T)
-		short bool // The scenario also runs with -short.
+		name string
+		run  func(*testing.T)
 	}{
-		{name: "Elastic", run: testElastic, short: true},
+		{name: "Elastic", run: testElastic},
 		{name: "PartialQuota", run: testPartialQuota},
 		{name: "SlowCheckpoint", run: testSlowCheckpoint},
 		{name: "Torch", run: func(t *testing.T) { newTraining(t, "torch").submit().expectComplete(4) }},
@@ -43,9 +43,6 @@ func TestFrameworkExamples(t *testing.T) {
 		{name: "PyTorchJob", run: testConvertedPyTorchJobs},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if !tc.short {
-				skipIfShort(t)
-			}
 			t.Parallel()
 			tc.run(t)
 		})

@@ -98,6 +98,7 @@ func givenQueuedTrainJob(t *testing.T, description, priority string, opts ...bui
 }
 
 func TestKueuePreemption(t *testing.T) {
+	skipIfShort(t)
 	setUpKueue(t)
 	createClusterQueue(t)
 	// The TrainJob hangs on its first run, so that it cannot finish before it is preempted.

@@ -70,6 +70,7 @@ func TestRuntimeSnapshotOnResume(t *testing.T) {
 }
 
 func TestBackoffLimit(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	given(t, "a TrainJob whose only process always crashes", torchRuntime(), withNodes(1, "-steps=40", "-fault=crash:0:3")).
 		then("it fails after the runtime's three restarts", func(s *scenario) {

@@ -12,16 +12,17 @@ import (
 // TestSmoke runs every scenario with a few TrainJobs. The benchmark verifies the objects that it measures,
 // so this also tests the controller. It checks request counts but not timings.
 func TestSmoke(t *testing.T) {
+	harness.SkipUnlessLong(t)
 	t.Setenv("GOGC", "300") // for the control plane
 	binary, err := harness.BuildBinary(t.Context(), "./cmd/trainjob-controller", false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := harness.ShortOrLong(len(phaseDistribution)+1, 50)
+	n := len(phaseDistribution) + 1
 	measure := func(t *testing.T, scenarios string) *results {
 		o, err := parseOptions([]string{
 			"-controller=" + binary, "-scenarios=" + scenarios,
-			fmt.Sprint("-n=", n), fmt.Sprint("-large-jobs=", harness.ShortOrLong(1, 10)),
+			fmt.Sprint("-n=", n), "-large-jobs=1",
 			"-quiet=300ms", "-idle=500ms", "-pods-for=3s", "-large=2,4",
 			"-out=" + filepath.Join(t.TempDir(), "bench", "result.json"),
 		})

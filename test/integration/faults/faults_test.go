@@ -315,11 +315,12 @@ func (k *crashLooper) waitForNextStep() bool {
 // TestRandomCrashes runs many scenarios while the controller is killed at random times. When a scenario
 // finishes, a new one is started.
 func TestRandomCrashes(t *testing.T) {
+	harness.SkipUnlessLong(t)
 	rng, s, base := harness.NewRand(t), startProxiedController(t), getBaselines(t)
-	jobs, since, k := harness.ShortOrLong(4, 200), env.AuditPosition(t), &crashLooper{steps: make(chan struct{}, 1)}
+	jobs, since, k := 200, env.AuditPosition(t), &crashLooper{steps: make(chan struct{}, 1)}
 	var killing sync.WaitGroup
 	defer killing.Wait()
-	killing.Go(func() { k.run(t, s, rng, jobs, harness.ShortOrLong(3, 500)) })
+	killing.Go(func() { k.run(t, s, rng, jobs, 500) })
 	var scenarioByNamespace sync.Map
 	harness.RunParallel(t, intRange(jobs), jobs, func(t *testing.T, i int) {
 		for n, more := i, true; more; n++ {

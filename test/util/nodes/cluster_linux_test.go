@@ -21,6 +21,9 @@ var realNodes = flag.Bool("real-nodes", false, "Run the tests that build and sta
 
 // The test re-executes itself and runs the steps of runLifecycle in an Environment.
 func TestNodeLifecycle(t *testing.T) {
+	if testing.Short() {
+		t.Skip("skipping slow test in short mode")
+	}
 	if !*realNodes {
 		t.Skip("run with \"make e2e\"")
 	}
