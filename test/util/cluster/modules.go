@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	goversion "go/version"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,9 +51,14 @@ var stagingRegexp = regexp.MustCompile(`(?m)^\s*(k8s\.io/\S+) => \./staging/`)
 //
 // Kubernetes and the projects that import it need replace directives, so "go install PATH@VERSION" cannot build them.
 func temporaryModule(ctx context.Context, releases ...string) (string, error) {
+	goVersion, err := requiredGoVersion(ctx, releases)
+	if err != nil {
+		return "", err
+	}
+
 	var goMod strings.Builder
-	// Without a go directive, the go command would load the go.mod files of all transitive dependencies.
-	goMod.WriteString("module temporary\ngo 1.26.0\n")
+	// The go command downloads a newer toolchain if this version requires one, unless GOTOOLCHAIN forbids that.
+	fmt.Fprintf(&goMod, "module temporary\ngo %s\n", goVersion)
 	for _, release := range releases {
 		path, version, _ := strings.Cut(release, "@")
 		fmt.Fprintf(&goMod, "require %[1]s %[2]s\nreplace %[1]s => %[1]s %[2]s\n", path, version)
@@ -77,6 +83,31 @@ func temporaryModule(ctx context.Context, releases ...string) (string, error) {
 		return "", err
 	}
 	return dir, os.WriteFile(filepath.Join(dir, "go.mod"), []byte(goMod.String()), 0o644)
+}
+
+var goDirectiveRegexp = regexp.MustCompile(`(?m)^go (\S+)`)
+
+// requiredGoVersion returns the oldest Go version, such as 1.26.0, that can build both this project and the given releases.
+func requiredGoVersion(ctx context.Context, releases []string) (string, error) {
+	required := "1.26.0"
+	for _, release := range releases {
+		// The go command does not report a GoVersion that is newer than its own.
+		path, err := goCommand(ctx, os.TempDir(), "list", "-m", "-f", "{{.GoMod}}", release)
+		if err != nil {
+			return "", err
+		}
+		goMod, err := os.ReadFile(path)
+		if err != nil {
+			return "", err
+		}
+
+		directive := goDirectiveRegexp.FindStringSubmatch(string(goMod))
+		if directive != nil && goversion.Compare("go"+directive[1], "go"+required) > 0 {
+			required = directive[1]
+		}
+	}
+
+	return required, nil
 }
 
 // goCommand runs the go command in dir and returns its output, even if it fails. It ignores the caller's GOFLAGS,
