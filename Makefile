@@ -45,7 +45,7 @@ clean: local-down ## Stop the local control plane and remove build output. Keeps
 ##@ Demos
 
 .PHONY: demo
-demo: ## Run a TrainJob to completion on a local control plane.
+demo: ## Follow a TrainJob through a drain and a broken node, on a local control plane with simulated nodes.
 	@echo '== Compiling the demo (about two minutes on the first run)'
 	@CGO_ENABLED=0 go run ./hack/demo
 
@@ -54,7 +54,7 @@ demo-gang: ## Run two gang-scheduled TrainJobs that compete for nodes.
 	@CGO_ENABLED=0 go run ./hack/demo/gang
 
 .PHONY: demo-train
-demo-train: ## Train the PyTorch example on real nodes and recover from a killed and a hung rank. Requires root on Linux.
+demo-train: ## Run the demo with PyTorch on real nodes. Requires root on Linux.
 	@hack/cluster/check-prereqs.sh
 	@frameworks=$$(hack/cluster/frameworks.sh) && TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 go run ./hack/demo/train
 

@@ -54,10 +54,12 @@ func TestLocalControlPlaneCommands(t *testing.T) {
 		t.Fatal("this test would delete the existing local control plane: run make local-down first")
 	}
 	t.Cleanup(func() { expectOutput(t, "make local-down", "is stopped") })
-	expectOutput(t, "make demo", "Complete")
+	expectOutput(t, "make demo", "uncorrectable ECC error")
 	description := expectOutput(t, "make local-up", "is already running")
 	setUp := harness.Commands(t, "getting-started/quickstart.md", "eval")
 	expectOutput(t, setUp+"kubectl get nodes", " Ready")
+	// The quickstart starts with this command, which must not conflict with the demo's edits.
+	expectOutput(t, setUp+"kubectl apply --server-side -k artifacts/runtimes", "torch-distributed")
 
 	controller.Stderr, controller.SysProcAttr = t.Output(), &syscall.SysProcAttr{Setpgid: true}
 	if err := controller.Start(); err != nil {

@@ -1,19 +1,17 @@
-// Command demo runs a TrainJob on the local control plane and prints its lifecycle, from kubectl apply to
-// Complete. It exits with status 0 only if the TrainJob completes.
+// Command demo follows one TrainJob through a runtime edit, a drain, a broken node and its TTL, on the local control plane with
+// simulated nodes. It exits with status 0 only if the TrainJob behaves as described.
 package main
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"syscall"
-	"time"
 
+	"github.com/trainjob/controller/hack/demo/story"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -21,6 +19,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
 		os.Exit(1)
@@ -28,23 +27,14 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
-	dir := flag.String("dir", filepath.Join(".local", "cluster"), "State directory of the local control plane.")
-	example := flag.String("example", filepath.Join("artifacts", "examples", "torch.yaml"), "Path to the TrainJob manifest to submit.")
-	timeout := flag.Duration("timeout", 2*time.Minute, "Maximum time to wait for the TrainJob to finish.")
-	flag.Parse()
+	story.Heading("Building the controller and the kubectl plugin")
+	if err := story.Build(ctx, "trainjob-controller", "kubectl-trainjob"); err != nil {
+		return err
+	}
 
-	source := harness.SourceDir()
-	printStep("Building the controller")
-	bin := filepath.Join(source, "bin")
-	if err := os.MkdirAll(bin, 0o755); err != nil {
-		return err
-	}
-	binary, err := harness.Build(ctx, source, bin, false)
-	if err != nil {
-		return err
-	}
-	printStep("Starting the local control plane")
-	options, err := cluster.Local(*dir, os.Stderr)
+	story.Heading("Starting a Kubernetes control plane")
+	dir := localPath("cluster")
+	options, err := cluster.Local(dir, os.Stderr)
 	if err != nil {
 		return err
 	}
@@ -52,94 +42,70 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	// On an error or interrupt, stop everything that the demo started. On success, leave the control plane
-	// running for the user to explore.
+	// After a success, the control plane keeps running for the quickstart.
 	defer func() {
 		if err != nil && created {
-			err = errors.Join(err, cluster.Remove(*dir))
+			err = errors.Join(err, cluster.Remove(dir))
 		}
 	}()
-	description, err := c.Describe()
-	if err != nil {
-		return err
-	}
-	fmt.Print(description)
+	fmt.Println("The control plane and the controllers are real. The nodes and their failures are simulated: no container runs.")
 
-	kubectl, err := c.Binaries().FindKubectl(ctx, os.Stderr, source)
+	env, err := install(ctx, c)
 	if err != nil {
 		return err
 	}
-	k := kubectlRunner{kubectl: kubectl, kubeconfig: c.Kubeconfig()}
-	printStep("Installing the CRDs and runtimes and starting the controller")
-	if err := c.InstallCRDs(ctx, filepath.Join(source, "artifacts", "crds")); err != nil {
+	if err := runWithController(ctx, env); err != nil {
 		return err
 	}
-	if err := k.run(ctx, "apply", "--kustomize", filepath.Join(source, "artifacts", "runtimes")); err != nil {
+
+	fmt.Println("\nThe control plane is still running. Stop it with: make local-down")
+
+	return nil
+}
+
+func localPath(name string) string { return filepath.Join(harness.SourceDir(), ".local", name) }
+
+// install applies the CRDs, runtimes and RBAC rules, and deletes the TrainJob of an interrupted run.
+func install(ctx context.Context, c *cluster.Cluster) (*harness.Env, error) {
+	if err := c.InstallCRDs(ctx, harness.ArtifactPath("crds")); err != nil {
+		return nil, err
+	}
+	env, err := harness.Connect(c)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, args := range [][]string{
+		{"apply", "--kustomize", harness.ArtifactPath("runtimes")},
+		{"delete", "trainjob", story.TrainJob, "--ignore-not-found", "--cascade=foreground"},
+	} {
+		if out, err := env.TryKubectl(ctx, args...); err != nil {
+			return nil, fmt.Errorf("kubectl %v: %w: %s", args, err, out)
+		}
+	}
+
+	return env, harness.ApplyRBAC(ctx, c)
+}
+
+func runWithController(ctx context.Context, env *harness.Env) (err error) {
+	kubeconfig := localPath("controller.kubeconfig")
+	if _, err := harness.WriteControllerKubeconfig(ctx, env.Cluster, kubeconfig); err != nil {
 		return err
 	}
-	if err := harness.ApplyRBAC(ctx, c); err != nil {
-		return err
-	}
-	local := filepath.Join(source, ".local")
-	kubeconfig, logFile := filepath.Join(local, "controller.kubeconfig"), filepath.Join(local, "controller.log")
-	if _, err := harness.WriteControllerKubeconfig(ctx, c, kubeconfig); err != nil {
-		return err
-	}
-	controller, err := harness.StartController(ctx, binary, kubeconfig, logFile)
+	logFile := localPath("controller.log")
+	controller, err := harness.StartController(ctx, filepath.Join(story.BinDir(), "trainjob-controller"), kubeconfig, logFile)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, controller.Stop()) }()
 
-	f, err := newFollower(c.RESTConfig(), filepath.Join(source, *example))
+	demo, err := story.New(ctx, env)
 	if err != nil {
 		return err
 	}
-	if err := f.deletePrevious(ctx); err != nil {
-		return err
-	}
-	printStep("Submitting %s", *example)
-	if err := k.run(ctx, "apply", "--filename", filepath.Join(source, *example)); err != nil {
-		return err
-	}
-	if err := f.follow(ctx, *timeout); err != nil {
+	if err := demo.Run(ctx, simulatedTraining{Demo: demo}); err != nil {
 		return fmt.Errorf("%w\nsee the controller log in %s", err, logFile)
 	}
-	return printSummary(ctx, k, f.namespace)
-}
 
-// kubectlRunner runs kubectl against the local control plane.
-type kubectlRunner struct{ kubectl, kubeconfig string }
-
-func (k kubectlRunner) run(ctx context.Context, args ...string) error {
-	cmd := exec.CommandContext(ctx, k.kubectl, args...)
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+k.kubeconfig)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("kubectl %v: %w", args, err)
-	}
 	return nil
-}
-
-func printSummary(ctx context.Context, k kubectlRunner, namespace string) error {
-	fmt.Println("\n$ kubectl get tj,jobset,cm,pod")
-	if err := k.run(ctx, "get", "trainjobs,jobsets,configmaps,pods", "--namespace", namespace); err != nil {
-		return err
-	}
-	fmt.Print(`
-The controller has stopped, but the control plane is still running. To continue:
-  make run                                              # Run the controller (Ctrl-C to stop)
-  eval "$(make -s local-env)"                           # In another terminal, set up kubectl and KUBECONFIG
-  export PATH="$PWD/bin:$PATH"                          # Add the kubectl plugin that make run built
-  kubectl apply -f artifacts/examples/suspended.yaml
-  kubectl get tj -o wide
-  kubectl describe tj suspended
-  kubectl trainjob status suspended
-  make local-down                                       # Stop the control plane
-`)
-	return nil
-}
-
-func printStep(format string, args ...any) {
-	fmt.Printf("== "+format+"\n", args...)
 }

@@ -116,9 +116,6 @@ func hostPath(name, path string) corev1.Volume {
 	return corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: path}}}
 }
 
-// KillWorker sends SIGKILL to one of the processes that torchrun has started in an example's pod.
-func KillWorker(pod *corev1.Pod) error { return SignalWorker(pod, syscall.SIGKILL) }
-
 // SignalWorker sends a signal to one of the processes that run the training script in an example's pod.
 func SignalWorker(pod *corev1.Pod, signal syscall.Signal) error {
 	processes, err := nodes.Processes(string(pod.UID))
