@@ -94,6 +94,11 @@ func run(ctx context.Context, environment nodes.Environment) error {
 
 func (b *benchmark) deployOnHealthyNodes(ctx context.Context) error {
 	faultyNodes := fmt.Sprintf("--selector=%s notin (%s,%s)", corev1.LabelHostname, firstNode, secondNode)
+	// Each trial stands for one lost node. Kubernetes would take all of them together for an outage, and stop evicting pods.
+	if out, err := b.env.TryKubectl(ctx, "label", "nodes", faultyNodes, "node.kubernetes.io/exclude-disruption="); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+
 	if out, err := b.env.TryKubectl(ctx, "cordon", faultyNodes); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
