@@ -271,10 +271,24 @@ func TestMigrationGuide(t *testing.T) {
 			f.expectProtectedSnapshots(t)
 			f.runAndSuspend(t, "ours")
 			f.createResumedAndFailed(t)
+			f.run(t, "stuck")
 		},
 		"Roll back": func(string) {
 			f.expectRolledBack(t)
 			f.expectConditionsForTrainer(t)
+
+			// Trainer sets this condition even if it cannot suspend the JobSet.
+			env.Kubectl(t, "patch", "trainjob", "stuck", "-n", f.namespace, "--subresource=status", "--type=merge", "-p",
+				`{"status":{"conditions":[{"type":"Suspended","status":"True","reason":"Suspended",`+
+					`"message":"","lastTransitionTime":"2020-01-01T00:00:00Z"}]}}`)
+		},
+		"Repair TrainJobs that do not suspend": func(string) {
+			waitForPods(t, f.namespace, "stuck", 0)
+			for _, name := range []string{"resumed", trainerv23.RunningJobName, trainerv23.QueuedJobName} {
+				if js := env.GetJobSet(t, f.namespace, name); js == nil || js.DeletionTimestamp != nil {
+					t.Errorf("the JobSet of TrainJob %s was deleted", name)
+				}
+			}
 		},
 	}
 	for _, s := range harness.Guide(t, "admin/migration.md") {
@@ -439,13 +453,19 @@ func (f fixture) expectValidationRatcheting(t *testing.T) {
 	}
 }
 
-// runAndSuspend creates a TrainJob managed by this controller, waits for it to start and suspends it.
-func (f fixture) runAndSuspend(t *testing.T, name string) {
+// run creates a TrainJob managed by this controller, and waits for it to start.
+func (f fixture) run(t *testing.T, name string) {
 	t.Helper()
 	job := builders.TrainJob(name)
 	job.Namespace = f.namespace
 	env.Create(t, job)
 	waitForPods(t, f.namespace, name, 2)
+}
+
+// runAndSuspend is like run, and then suspends the TrainJob.
+func (f fixture) runAndSuspend(t *testing.T, name string) {
+	t.Helper()
+	f.run(t, name)
 	env.PatchTrainJob(t, f.namespace, name, harness.SuspendPatch)
 	waitForPods(t, f.namespace, name, 0)
 	waitForJobSetSuspended(t, f.namespace, name)
