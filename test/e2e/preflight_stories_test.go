@@ -203,6 +203,16 @@ func TestPreflightStories(t *testing.T) {
 	t.Run("1 GPU lost", func(t *testing.T) {
 		gpuStory(t, "echo 'Unable to determine the device handle for GPU0000:01:00.0: GPU is lost.'; exit 15").expectReschedule("GPULost")
 	})
+	t.Run("1 GPU needs a reset", func(t *testing.T) { gpuStory(t, "action=Reset").expectReschedule("GPUResetRequired") })
+	t.Run("1 GPU driver does not respond", func(t *testing.T) {
+		gpuStory(t, `: >/dev/nvidia0; echo "It couldn't communicate with the NVIDIA driver."; exit 9`).expectReschedule("DriverNotLoaded")
+	})
+	t.Run("1 GPU fabric is not ready", func(t *testing.T) {
+		s := gpuStory(t, "")
+		s.writeFile(suspectNode, "torch/version.py", "cuda = '13.0'")
+		s.writeFile(suspectNode, "torch/__init__.py", "raise RuntimeError('Error 802: system not yet initialized')")
+		s.expectReschedule("GPUFabricNotReady")
+	})
 	t.Run("1 GPU with one ECC error", func(t *testing.T) {
 		gpuStory(t, "ecc=1").expectTraining(report.Warning, "GPUMemoryErrors")
 	})
@@ -300,11 +310,13 @@ func TestPreflightStories(t *testing.T) {
 
 // nvidiaSMI returns a stand-in for nvidia-smi that first runs the given commands.
 func nvidiaSMI(commands string) string {
-	return "#!/bin/sh\ndriver=590.48.01 cuda=13.1 ecc=0 gpus=1\n" + commands + `
+	return "#!/bin/sh\ndriver=590.48.01 cuda=13.1 ecc=0 gpus=1 action=None\n" + commands + `
+each() { i=0; while [ $i -lt $gpus ]; do echo "$1$i$2"; i=$((i+1)); done; }
 case "$1" in
 "") echo "| NVIDIA-SMI $driver   Driver Version: $driver   CUDA Version: $cuda |" ;;
--L) i=0; while [ $i -lt $gpus ]; do echo "GPU $i: NVIDIA H100 80GB HBM3 (UUID: GPU-$i)"; i=$((i+1)); done ;;
---query-gpu=*) echo "0, NVIDIA H100 80GB HBM3, $driver, $ecc, [N/A], P0" ;;
+-L) each "GPU " ": NVIDIA H100 80GB HBM3 (UUID: GPU-a)" ;;
+*gpu_recovery_action) each "" ", $action" ;;
+*pstate) each "" ", NVIDIA H100 80GB HBM3, $driver, $ecc, [N/A], P0" ;;
 esac
 `
 }

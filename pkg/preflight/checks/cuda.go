@@ -27,8 +27,53 @@ var (
 	majorMinorRE        = regexp.MustCompile(`^([0-9]+\.[0-9]+)`)
 )
 
-// cuda checks that the node's driver supports the image's CUDA version.
+// initCUDAScript runs a kernel on each GPU. Unlike is_available, init raises an exception that has the CUDA error.
+const initCUDAScript = `import torch
+torch.cuda.init()
+for index in range(torch.cuda.device_count()):
+    torch.ones(1, device=torch.device("cuda", index)).item()
+`
+
+// cuda checks that CUDA works in this pod, so that the joint checks do not blame a local fault on the network.
 func (c *checker) cuda(ctx context.Context) report.Result {
+	res := c.checkDriverVersion(ctx)
+	if res.Status == report.StatusSkipped || res.Status == report.StatusFail {
+		return res
+	}
+
+	// CUDA can hang on a GPU that failed the gpu check, and must not use the GPUs of other pods.
+	if c.earlierFailure || c.allocation().isAmbiguous() || c.findTorch(ctx).cuda == "" {
+		return res
+	}
+
+	return combine(res, c.initCUDA(ctx))
+}
+
+// initCUDA initializes CUDA with the image's PyTorch.
+func (c *checker) initCUDA(ctx context.Context) report.Result {
+	output := c.runTool(ctx, slices.Concat(c.Environ, c.visibleDevicesEnv()), c.torch.python, "-c", initCUDAScript)
+	if output.exitCode == 0 {
+		return pass("CUDA is initialized")
+	}
+
+	c.logOutput(c.torch.python, output)
+	if output.timedOut {
+		return fail(report.Retryable, report.ScopeUnknown, "CUDAInitTimeout", "failed to initialize CUDA: "+output.err.Error(),
+			"check the node's kernel log for Xid errors, or increase --timeout if the node reads the image slowly")
+	}
+
+	// The container has GPUs, so another node may work even if PyTorch finds none here.
+	res, known := findKnownTorchError(output)
+	if known && res.Reason != reasonNCCLUnavailable {
+		return res
+	}
+
+	return fail(report.Retryable, report.ScopeUnknown, "CUDAInitFailed", "failed to initialize CUDA: "+torchErrorMessage(output),
+		"check the node's driver and kernel log, and the container's LD_LIBRARY_PATH and CUDA_VISIBLE_DEVICES")
+}
+
+// checkDriverVersion checks that the node's driver supports the image's CUDA version.
+func (c *checker) checkDriverVersion(ctx context.Context) report.Result {
 	if c.GPUCount == 0 {
 		return skip(reasonNoGPU, "the container requests no GPUs")
 	}
@@ -43,9 +88,8 @@ func (c *checker) cuda(ctx context.Context) report.Result {
 	}
 
 	// If the cuda-compat libraries are on the library path, nvidia-smi reports their CUDA version instead of the driver's.
-	libraries := slices.DeleteFunc(filepath.SplitList(c.Getenv("LD_LIBRARY_PATH")),
-		func(dir string) bool { return strings.Contains(dir, "/compat") })
-	header := c.runTool(ctx, append(slices.Clone(c.Environ), "LD_LIBRARY_PATH="+strings.Join(libraries, ":")), "nvidia-smi")
+	libraries := slices.DeleteFunc(c.libraryPath(), func(dir string) bool { return strings.Contains(dir, "/compat") })
+	header := c.runSMI(ctx, libraries)
 
 	supported := firstMatch(smiCUDAVersionRE, header.stdout)
 	// The host's driver version is visible in /proc even if the container has no GPUs.

@@ -2,8 +2,8 @@ package checks
 
 import (
 	"context"
-	"encoding/csv"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,9 +17,12 @@ const (
 	hintCordon             = "cordon the node and check its kernel log for Xid errors"
 	hintRuntime            = "check that the pod uses the NVIDIA container runtime (runtimeClassName), and that the node's driver is loaded"
 
-	reasonNoGPU      = "NoGPU"
-	gpuDeviceFiles   = "/dev/nvidia[0-9]*"
-	fieldVolatileECC = "ecc.errors.uncorrected.volatile.total"
+	reasonNoGPU           = "NoGPU"
+	gpuDeviceFiles        = "/dev/nvidia[0-9]*"
+	reasonDriverNotLoaded = "DriverNotLoaded"
+
+	// driverDir is where GKE mounts the driver. Only some images have it in their search paths.
+	driverDir = "/usr/local/nvidia"
 
 	// minHangTimeout is the minimum time to wait for nvidia-smi before reporting a node fault. The command can be slow on
 	// a healthy node.
@@ -38,7 +41,7 @@ func (c *checker) gpu(ctx context.Context) report.Result {
 			"do not run the container as privileged, or request all GPUs of the node")
 	}
 
-	list := c.runTool(ctx, c.Environ, "nvidia-smi", "-L")
+	list := c.runSMI(ctx, c.libraryPath(), "-L")
 
 	// selector restricts nvidia-smi and dcgmi to the container's own GPUs.
 	var selector []string
@@ -62,28 +65,28 @@ func (c *checker) gpu(ctx context.Context) report.Result {
 	case res.Status == report.StatusError && c.countFiles(gpuDeviceFiles) == 0 && gpus.expected > 0:
 		return fail(report.Reschedule, report.ScopeUnknown, "GPUCountTooLow",
 			fmt.Sprintf("found no GPU device files, but expected %d GPUs; %s", gpus.expected, res.Message), hintRuntime)
+	case res.Reason == reasonDriverNotLoaded && c.countFiles(gpuDeviceFiles) > 0:
+		return nodeFault(res.Reason, res.Message) // The container has its devices, so the runtime class is not the cause.
 	case failed:
 		return res
 	}
 
 	res, failed = gpus.checkCount(found, c.ClaimedGPUs)
 	if !failed {
-		res = c.diagnoseGPUs(ctx, found, selector)
+		res = c.diagnoseGPUs(ctx, list.stdout, selector)
 	}
 	res.Metrics.GPUs = found
 	return res
 }
 
-// diagnoseGPUs checks the health of the GPUs that were found.
-func (c *checker) diagnoseGPUs(ctx context.Context, found int, selector []string) report.Result {
-	res := c.gpuHealth(ctx, found, selector)
-	if res.Status == report.StatusPass && c.DCGMLevel > 0 {
-		health := res.Message
-		if res = c.dcgm(ctx, selector); res.Status == report.StatusPass {
-			res.Message = health + "; " + res.Message
-		}
+// diagnoseGPUs checks the health of the GPUs in list, which is the output of nvidia-smi -L.
+func (c *checker) diagnoseGPUs(ctx context.Context, list string, selector []string) report.Result {
+	res := c.gpuHealth(ctx, list, selector)
+	if res.Status != report.StatusFail && c.DCGMLevel > 0 {
+		res = combine(res, c.dcgm(ctx, selector))
 	}
 
+	found := countGPUs(list)
 	if n, _ := strconv.Atoi(c.Getenv("PET_NPROC_PER_NODE")); res.Status == report.StatusPass && n > found {
 		return warn(report.ScopeJob, "FewerGPUsThanProcesses", fmt.Sprintf("numProcPerNode is %d, but only %d GPUs were found", n, found),
 			"request one GPU per process, or lower numProcPerNode")
@@ -113,105 +116,17 @@ func countGPUs(list string) int {
 	return count
 }
 
-// gpuFaults maps each nvidia-smi query field that indicates a fault to its reason and description.
-var gpuFaults = map[string]struct {
-	reason  string
-	problem string
-}{
-	fieldVolatileECC:        {reason: "GPUMemoryErrors", problem: "has uncorrected ECC errors"},
-	"retired_pages.pending": {reason: "GPUPageRetirementPending", problem: "must be reset: page retirement is pending"},
-	"remapped_rows.failure": {reason: "GPURowRemapFailed", problem: "has a row remapping failure"},
-	"remapped_rows.pending": {reason: "GPURowRemapPending", problem: "must be reset: row remapping is pending"},
-}
+// libraryPath returns the directories in LD_LIBRARY_PATH.
+func (c *checker) libraryPath() []string { return filepath.SplitList(c.Getenv("LD_LIBRARY_PATH")) }
 
-// gpuQueries lists the nvidia-smi queries that check GPU health. The first field of each query identifies the GPU. pstate is
-// queried because it is one of the few fields in which nvidia-smi reports that a GPU requires a reset.
-var gpuQueries = []struct {
-	flag   string
-	fields []string
-	// optional is true if the query is not supported on GPUs older than the A100.
-	optional bool
-}{
-	{
-		flag:   "--query-gpu",
-		fields: []string{"index", "name", "driver_version", fieldVolatileECC, "retired_pages.pending", "pstate"},
-	},
-	{
-		flag:     "--query-remapped-rows",
-		fields:   []string{"gpu_uuid", "remapped_rows.pending", "remapped_rows.failure"},
-		optional: true,
-	},
-}
-
-// gpuHealth checks the GPUs for memory errors and pending resets.
-func (c *checker) gpuHealth(ctx context.Context, count int, selector []string) report.Result {
-	model := "GPU"
-	var findings []report.Result
-	for _, query := range gpuQueries {
-		args := append([]string{query.flag + "=" + strings.Join(query.fields, ","), "--format=csv,noheader,nounits"}, selector...)
-		cmdResult := c.runTool(ctx, c.Environ, "nvidia-smi", args...)
-		res, failed := c.classifySMIError(cmdResult)
-		isUnsupported := query.optional && res.Status != report.StatusFail
-		if failed && !isUnsupported {
-			return res
-		}
-
-		if strings.Contains(cmdResult.stdout+cmdResult.stderr, "infoROM is corrupted") {
-			findings = append(findings, warn(report.ScopeNode, "GPUInfoROMCorrupted", "the infoROM of a GPU is corrupted", "contact the GPU vendor"))
-		}
-
-		reader := csv.NewReader(strings.NewReader(cmdResult.stdout))
-		reader.TrimLeadingSpace = true
-		reader.LazyQuotes = true
-		reader.FieldsPerRecord = -1
-
-		rows, err := reader.ReadAll()
-		// nvidia-smi may interleave warnings with the result rows.
-		rows = slices.DeleteFunc(rows, func(row []string) bool { return len(row) != len(query.fields) })
-		hasOnlyOtherOutput := len(rows) == 0 && cmdResult.stdout != ""
-		isMalformed := err != nil || hasOnlyOtherOutput
-		if isMalformed && !query.optional {
-			return errorResult("GPUToolFailed", "unexpected nvidia-smi output: "+cmdResult.lastLine(),
-				"file a bug report and include the driver version")
-		}
-
-		for _, row := range rows {
-			for i, value := range row {
-				if query.fields[i] == "name" {
-					model = value
-				}
-				findings = append(findings, evaluateGPUField(row[0], query.fields[i], value))
-			}
-		}
+// runSMI runs nvidia-smi with the given library path, followed by the libraries in driverDir.
+func (c *checker) runSMI(ctx context.Context, libraries []string, args ...string) toolResult {
+	if c.countFiles(driverDir) > 0 {
+		libraries = append(libraries, filepath.Join(c.Root, driverDir, "lib64"))
 	}
+	environ := append(slices.Clone(c.Environ), "LD_LIBRARY_PATH="+strings.Join(libraries, ":"))
 
-	worst := pass(fmt.Sprintf("%d × %s, no memory errors reported", count, model))
-	for _, res := range findings {
-		if res.Outcome.WorseThan(worst.Outcome) {
-			worst = res
-		}
-	}
-
-	return worst
-}
-
-// evaluateGPUField returns the result for the value of one nvidia-smi query field.
-func evaluateGPUField(gpu, field, value string) report.Result {
-	fault, known := gpuFaults[field]
-	number, _ := strconv.Atoi(value) // Unsupported fields are "[N/A]".
-	isSet := value == "Yes" || number > 0
-
-	switch {
-	case value == "[GPU requires reset]":
-		return fail(report.Reschedule, report.ScopeNode, "GPUResetRequired", "GPU "+gpu+" must be reset", hintCordon)
-	case field == fieldVolatileECC && number == 1:
-		// The driver contains a single error. If the GPU needs a reset, the other fields report that.
-		return warn(report.ScopeNode, fault.reason, "GPU "+gpu+" has had one uncorrected ECC error", "reset the GPU if the error recurs")
-	case known && isSet:
-		return fail(report.Reschedule, report.ScopeNode, fault.reason, "GPU "+gpu+" "+fault.problem, hintCordon)
-	}
-
-	return pass("")
+	return c.runTool(ctx, environ, "nvidia-smi", args...)
 }
 
 // smiErrors lists known nvidia-smi errors. The scope is Unknown if the image or the pod spec can cause the error.
@@ -236,7 +151,7 @@ var smiErrors = []struct {
 	{
 		text:   "couldn't communicate with the NVIDIA driver",
 		scope:  report.ScopeUnknown,
-		reason: "DriverNotLoaded",
+		reason: reasonDriverNotLoaded,
 		hint:   hintRuntime,
 	},
 	{

@@ -28,7 +28,8 @@ func fakeSMI(t *testing.T, name string) string {
 	return `cd '` + dir + `' || exit 99
 case "$1" in
 -L) call=list; [ -f list ] || call=header ;;
---query-gpu=*) call=query-gpu ;;
+*gpu_recovery_action* | *slowdown*) echo 'Field is not a valid field to query.'; exit 2 ;;
+--query-gpu=*) call=query-gpu; [ -f $call ] || sed -n 's/^GPU \([0-9]*\):.*/\1, GPU, 535.104.05, 0, No, P0/p' list ;;
 --query-remapped-rows=*) call=remapped-rows ;;
 *) call=header ;;
 esac
@@ -64,7 +65,7 @@ func TestGPUHealth(t *testing.T) {
 		"reset-required":              {report.Reschedule, report.ScopeNode, "GPUResetRequired"},
 		"reset-required-rows":         {report.Reschedule, report.ScopeNode, "GPUResetRequired"},
 		"recorded-no-devices":         {report.Reschedule, report.ScopeNode, "GPUCountTooLow"},
-		"recorded-not-loaded":         {report.Reschedule, report.ScopeUnknown, "DriverNotLoaded"},
+		"recorded-not-loaded":         {report.Reschedule, report.ScopeNode, "DriverNotLoaded"},
 		"recorded-mismatch":           {report.Reschedule, report.ScopeUnknown, "DriverLibraryMismatch"},
 		"recorded-unknown-error":      {report.Reschedule, report.ScopeUnknown, "GPUAccessLost"},
 		"recorded-no-library":         {report.Warning, report.ScopeJob, "GPUToolFailed"},
@@ -78,6 +79,88 @@ func TestGPUHealth(t *testing.T) {
 			expectResult(t, runCheck(t, "gpu", config), want.outcome, want.scope, want.reason)
 		})
 	}
+}
+
+func TestDriverReadings(t *testing.T) {
+	t.Parallel()
+	const smi = `action=None ecc=0 brake='Not Active' heat='Not Active'
+%s
+case "$1" in
+-L) echo 'GPU 0: H100 (UUID: GPU-a)'; echo 'GPU 1: H100 (UUID: GPU-b)' ;;
+*gpu_recovery_action) echo '0, None'; echo "1, $action" ;;
+*pstate) echo '0, H100, 580.65.06, 0, [N/A], P0'; echo "1, H100, 580.65.06, $ecc, [N/A], P0" ;;
+*slowdown) echo '0, Not Active, Not Active'; echo "1, $brake, $heat" ;;
+esac`
+	for commands, want := range map[string]struct {
+		outcome report.Outcome
+		scope   report.Scope
+		reason  string
+	}{
+		"action=None":                          {report.Pass, "", "Passed"},
+		"action='[N/A]' ecc='[Not Supported]'": {report.Pass, "", "Passed"},
+		"action=Reset":                         {report.Reschedule, report.ScopeNode, "GPUResetRequired"},
+		"action='Drain P2P' brake=Active":      {report.Reschedule, report.ScopeNode, "GPUResetRequired"},
+		"action='[Unknown Error]'":             {report.Warning, report.ScopeUnknown, "GPUValueUnreadable"},
+		"ecc=many":                             {report.Warning, report.ScopeUnknown, "GPUValueUnreadable"},
+		"brake=Maybe":                          {report.Warning, report.ScopeUnknown, "GPUValueUnreadable"},
+		"brake=Active":                         {report.Warning, report.ScopeNode, "GPUThrottled"},
+		"heat=Active":                          {report.Warning, report.ScopeNode, "GPUThrottled"},
+		"ecc=3":                                {report.Warning, report.ScopeNode, "GPUMemoryErrors"},
+		"ecc=3 action='[N/A]'":                 {report.Reschedule, report.ScopeNode, "GPUMemoryErrors"},
+		"ecc=0,0":                              {report.Warning, report.ScopeJob, "GPUToolFailed"},
+		"case $1 in *pstate) exit; esac":       {report.Warning, report.ScopeJob, "GPUToolFailed"},
+		"case $1 in *action) exit 255; esac":   {report.Warning, report.ScopeJob, "GPUToolFailed"},
+	} {
+		t.Run(commands, func(t *testing.T) {
+			config := newConfig(t, map[string]string{"nvidia-smi": fmt.Sprintf(smi, commands)})
+			expectResult(t, runCheck(t, "gpu", config), want.outcome, want.scope, want.reason)
+		})
+	}
+}
+
+func TestDriverOutsideSearchPaths(t *testing.T) {
+	t.Parallel()
+	config := newConfig(t, nil)
+	dir := config.Root + "/usr/local/nvidia"
+	writeFile(t, dir+"/bin/nvidia-smi",
+		"#!/bin/sh\nPATH=/usr/bin:/bin\n"+`[ "$LD_LIBRARY_PATH" = "`+dir+`/lib64" ] || exit 12; `+fakeSMI(t, "ecc"))
+
+	expectResult(t, runCheck(t, "gpu", config), report.Reschedule, report.ScopeNode, "GPUMemoryErrors")
+}
+
+func TestCUDAInitialization(t *testing.T) {
+	t.Parallel()
+	run := func(t *testing.T, fixture, commands string) report.Report {
+		python := `case "$2" in *cuda.init*) ` + commands + "; esac\n" + fakePython(t, "'13.0'", "")
+		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, fixture), "python3": python})
+		config.GPUCount = 1
+		return startChecks(t.Context(), t, withChecks(config, "gpu", "cuda", "nccl"))()
+	}
+
+	for exception, want := range map[string]struct {
+		outcome report.Outcome
+		scope   report.Scope
+		reason  string
+	}{
+		"Error 802: system not yet initialized":          {report.Reschedule, report.ScopeNode, "GPUFabricNotReady"},
+		"Error 804: forward compatibility was attempted": {report.Fatal, report.ScopeJob, "CUDADriverTooOld"},
+		"CUDA unknown error":                             {report.Reschedule, report.ScopeUnknown, "CUDAInitFailed"},
+		"No CUDA GPUs are available":                     {report.Reschedule, report.ScopeUnknown, "CUDAInitFailed"},
+	} {
+		t.Run(exception, func(t *testing.T) {
+			r := run(t, "recorded-590-h200", "echo 'RuntimeError: "+exception+"' >&2; exit 1")
+			expectResult(t, getCheck(r, "cuda"), want.outcome, want.scope, want.reason)
+			expectMessage(t, getCheck(r, "cuda"), exception)
+			expectResult(t, getCheck(r, "nccl"), report.Skipped, "", report.ReasonPreviousCheckFailed)
+		})
+	}
+	t.Run("a healthy GPU", func(t *testing.T) {
+		expectMessage(t, getCheck(run(t, "recorded-590-h200", "exit"), "cuda"), "CUDA is initialized")
+	})
+	t.Run("a failed GPU is not used", func(t *testing.T) {
+		r := run(t, "recorded-mismatch", "echo 'RuntimeError: forward compatibility was attempted' >&2; exit 1")
+		expectExitCode(t, r, report.ExitReschedule, report.Reschedule)
+	})
 }
 
 func TestGPUAllocation(t *testing.T) {
@@ -139,6 +222,9 @@ func TestGPUAllocation(t *testing.T) {
 		"DRA without GPUs":              {fixture: "recorded-not-loaded", requested: -1, visible: "all", outcome: report.Skipped, reason: "NoGPU"},
 		"CPU pod on a GPU node":         {fixture: "recorded-lost", files: 8, visible: "all", outcome: report.Skipped, reason: "NoGPU"},
 		"no nvidia-smi":                 {requested: 1, files: 1, outcome: report.Warning, scope: report.ScopeJob, reason: "ToolMissing"},
+		"wrong runtime class with nvidia-smi in the image": {
+			fixture: "recorded-not-loaded", requested: 1, outcome: report.Reschedule, scope: report.ScopeUnknown, reason: "DriverNotLoaded",
+		},
 		"wrong runtime class": {
 			requested: 1, visible: "GPU-a", outcome: report.Reschedule, scope: report.ScopeUnknown, reason: "GPUCountTooLow",
 		},
@@ -162,8 +248,8 @@ func TestPrivilegedContainer(t *testing.T) {
 	// GPU 0 is healthy, GPU 1 has memory errors, and GPU 2 is lost.
 	const smi = `case "$*" in
 -L) printf 'GPU 0: A100 (UUID: GPU-a)\nGPU 1: A100 (UUID: GPU-b)\nUnable to determine the device handle for GPU2\n'; exit 15 ;;
---query-gpu*"-i 0") echo '0, A100, 535.104.05, 0, [N/A], P0' ;;
---query-gpu*) echo '1, A100, 535.104.05, 17, [N/A], P0' ;;
+*pstate*"-i 0") echo '0, A100, 535.104.05, 0, [N/A], P0' ;;
+*pstate*) echo '1, A100, 535.104.05, 17, [N/A], P0' ;;
 esac`
 	for own, want := range map[string]string{"GPU-a": "Passed", "0": "Passed", "GPU-b": "GPUMemoryErrors", "GPU-c": "GPULost"} {
 		python := fakePython(t, "'12.2'", `[ "$CUDA_VISIBLE_DEVICES" = `+own+` ] || exit 1`)

@@ -25,7 +25,7 @@ type check struct {
 
 var allChecks = []check{
 	{name: "gpu", run: (*checker).gpu, retries: 1, finalOutcome: report.Reschedule},
-	{name: "cuda", run: (*checker).cuda},
+	{name: "cuda", run: (*checker).cuda, retries: 1, finalOutcome: report.Reschedule},
 	{name: "storage", run: (*checker).storage},
 	{name: "api", run: (*checker).api, retries: 7, finalOutcome: report.Fatal},
 	{name: "dns", run: (*checker).dns, needsPeers: true},
@@ -49,6 +49,8 @@ type checker struct {
 	paths []storagePath
 	// peerDeadline is the deadline for waiting for other pods.
 	peerDeadline time.Time
+	// earlierFailure is true if a check before the current one has failed.
+	earlierFailure bool
 	// mig is true if the gpu check found MIG devices.
 	mig bool
 	// torch caches the result of findTorch.
@@ -96,8 +98,8 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 
 	var results []report.Check
 	for len(results) < len(allChecks) {
-		earlierFailure := report.New(results).Outcome.WorseThan(report.Warning)
-		result := c.runCheck(ctx, allChecks[len(results)], earlierFailure)
+		c.earlierFailure = report.New(results).Outcome.WorseThan(report.Warning)
+		result := c.runCheck(ctx, allChecks[len(results)])
 		if result.Reason == reasonPeerLost {
 			// Losing a peer is not a failed check. Wait until this pod is stopped too, or until the peer connects again.
 			c.Logf("%s: lost connection to a peer pod, waiting for it to reconnect", result.Name)
@@ -125,19 +127,19 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 }
 
 // runCheck runs a check with retries, and adjusts the outcome based on options such as --require and --warn-only.
-func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool) report.Check {
+func (c *checker) runCheck(ctx context.Context, check check) report.Check {
 	isListed := func(names []string) bool { return slices.Contains(names, check.name) || slices.Contains(names, "all") }
 	entry := report.Check{Name: check.name}
 	if isListed(c.Skip) {
 		entry.Result = skip(report.ReasonDisabled, "disabled by --skip")
 		return entry
 	}
-	if earlierFailure && check.needsPeers {
+	if c.earlierFailure && check.needsPeers {
 		entry.Result = skip(report.ReasonPreviousCheckFailed, "an earlier check failed")
 		return entry
 	}
 
-	if earlierFailure {
+	if c.earlierFailure {
 		check.retries = 0
 	}
 
@@ -161,7 +163,7 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 		res.Outcome = report.Fatal
 		res.Scope = report.ScopeJob
 		res.Message = "required check did not run (--require): " + res.Message
-	case res.Outcome == report.Retryable && earlierFailure:
+	case res.Outcome == report.Retryable && c.earlierFailure:
 		res.Outcome = report.Warning // The check was not retried, so the earlier failure determines the exit code.
 	case res.Outcome == report.Retryable:
 		res.Outcome = check.finalOutcome
@@ -212,6 +214,27 @@ func sleep(ctx context.Context, duration time.Duration) {
 func (c *checker) countFiles(pattern string) int {
 	found, _ := filepath.Glob(filepath.Join(c.Root, pattern)) // The only possible error is an invalid pattern.
 	return len(found)
+}
+
+// mostSevere returns the first result with the most severe outcome.
+func mostSevere(first report.Result, others ...report.Result) report.Result {
+	worst := first
+	for _, res := range others {
+		if res.Outcome.WorseThan(worst.Outcome) {
+			worst = res
+		}
+	}
+
+	return worst
+}
+
+// combine returns the result of a check that has two steps.
+func combine(first, second report.Result) report.Result {
+	if second.Status == report.StatusPass {
+		first.Message += "; " + second.Message
+	}
+
+	return mostSevere(first, second)
 }
 
 func pass(message string) report.Result {

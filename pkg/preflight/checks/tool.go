@@ -47,10 +47,11 @@ func (r toolResult) lastLine() string {
 	return "no output"
 }
 
-// lookPath searches the container's PATH for the given commands and returns the first match, or "" if none is found.
+// lookPath searches the container's PATH and then driverDir for the given commands. It returns the first match, or "".
 func (c *checker) lookPath(commands ...string) string {
+	dirs := append(filepath.SplitList(c.Getenv("PATH")), filepath.Join(c.Root, driverDir, "bin"))
 	for _, command := range commands {
-		for _, dir := range filepath.SplitList(c.Getenv("PATH")) {
+		for _, dir := range dirs {
 			if path, err := exec.LookPath(filepath.Join(dir, command)); err == nil {
 				return path
 			}
@@ -129,4 +130,12 @@ func (b *boundedBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return string(b.data)
+}
+
+// logOutput logs the end of a command's output.
+func (c *checker) logOutput(command string, result toolResult) {
+	const maxBytes = 16 << 10
+
+	output := result.stdout + result.stderr
+	c.Logf("%s output:\n%s", command, output[max(len(output)-maxBytes, 0):])
 }

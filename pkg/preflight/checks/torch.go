@@ -32,6 +32,8 @@ const (
 	// reasonNotStarted is no evidence against a node, because loading PyTorch can be slow on a healthy one.
 	reasonNotStarted = "PyTorchStartTimeout"
 
+	reasonNCCLUnavailable = "NCCLUnavailable"
+
 	hintNetwork = "check the network between the nodes and the NCCL_* and GLOO_* environment variables; see the preflight log for details"
 )
 
@@ -67,7 +69,7 @@ func (c *checker) findTorch(ctx context.Context) torchInstallation {
 
 // nccl runs an all-reduce across all pods, with one process per GPU. It does not use torchrun, which is checked separately.
 func (c *checker) nccl(ctx context.Context) report.Result {
-	return c.runJointly(ctx, func(ctx context.Context, t team) report.Result {
+	joint := c.runJointly(ctx, func(ctx context.Context, t team) report.Result {
 		size := defaultBufferBytes
 		if c.MinBusBandwidth > 0 {
 			size = bandwidthBufferBytes
@@ -82,18 +84,21 @@ func (c *checker) nccl(ctx context.Context) report.Result {
 		}
 
 		bandwidth := busBandwidth(size, result.Processes, result.Seconds)
-		metrics := report.Metrics{BusBandwidthGBps: bandwidth, AllReduceBytes: size}
+		metrics := report.Metrics{BusBandwidthGBps: bandwidth, AllReduceBytes: size, Transport: result.transport}
 		res.Message += ", " + metrics.String()
 
 		if bandwidth < c.MinBusBandwidth {
 			res = fail(report.Retryable, report.ScopeUnknown, "AllReduceSlow",
-				fmt.Sprintf("bus bandwidth %.3g GB/s is below the minimum of %g GB/s", bandwidth, c.MinBusBandwidth),
-				"set NCCL_DEBUG=INFO to see which transport NCCL uses, and check the NVLinks and network adapters")
+				fmt.Sprintf("the all-reduce is below the minimum of %g GB/s: %s", c.MinBusBandwidth, metrics),
+				"check the NVLinks and network adapters, and that the image supports the network")
 		}
 
 		res.Metrics = metrics
 		return res
 	})
+
+	// This follows the joint check, in which a warning would abort the other pods.
+	return c.checkTransport(joint)
 }
 
 // busBandwidth returns the bandwidth of an all-reduce in GB/s, as defined for the busbw column of nccl-tests.
@@ -129,6 +134,8 @@ type allReduceResult struct {
 	Processes int
 	// Seconds is the mean duration of one all-reduce.
 	Seconds float64
+	// transport is read from NCCL's log. It is empty for Gloo, and for a single pod.
+	transport string
 }
 
 // allReduce runs allreduce.py with the given launcher. reasonPrefix is prepended to the reason for unrecognized errors.
@@ -162,7 +169,7 @@ func (c *checker) allReduce(
 
 	// Prevent torchrun from reading the training rendezvous settings from the PET_* environment variables.
 	environ := slices.DeleteFunc(slices.Clone(c.Environ), func(entry string) bool { return strings.HasPrefix(entry, "PET_") })
-	environ = append(environ, c.visibleDevicesEnv()...)
+	environ = slices.Concat(environ, c.visibleDevicesEnv(), ncclLogEnv)
 	args = slices.Concat(launcher[1:], []string{script, "--backend", backend, "--result", resultFile}, args)
 
 	runCtx, cancel := context.WithCancelCause(ctx)
@@ -173,12 +180,15 @@ func (c *checker) allReduce(
 
 	data, err := os.ReadFile(resultFile)
 	if cmdResult.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {
+		if result.Backend == "nccl" && t.size > 1 {
+			result.transport = parseTransport(cmdResult.stdout)
+		}
+
 		return result, pass(fmt.Sprintf("all-reduce over %s succeeded with %d processes in %d pods",
 			result.Backend, result.Processes, t.size))
 	}
 
-	output := cmdResult.stdout + cmdResult.stderr
-	c.Logf("%s output:\n%s", launcher[0], output[max(len(output)-16<<10, 0):])
+	c.logOutput(launcher[0], cmdResult)
 	if cmdResult.timedOut && errors.Is(context.Cause(runCtx), errNotStarted) {
 		return result, fail(report.Retryable, report.ScopeUnknown, reasonNotStarted,
 			fmt.Sprintf("%s did not start the all-reduce within %s", launcher[0], c.Timeout),
@@ -220,12 +230,17 @@ var torchErrors = []struct {
 		result:  fail(report.Reschedule, report.ScopeNode, "GPUHardwareError", "", hintCordon),
 	},
 	{
+		pattern: regexp.MustCompile(`system not yet initialized`), // CUDA error 802.
+		result: fail(report.Reschedule, report.ScopeNode, "GPUFabricNotReady", "",
+			"check that NVIDIA Fabric Manager runs on the node, and has the same version as the driver"),
+	},
+	{
 		pattern: regexp.MustCompile(`driver on your system is too old|driver version is insufficient|forward compatibility was attempted`),
 		result:  fail(report.Fatal, report.ScopeJob, reasonDriverTooOld, "", hintDriverTooOld),
 	},
 	{
 		pattern: regexp.MustCompile(`not compiled with CUDA|Found no NVIDIA driver|No CUDA GPUs are available|doesn't have NCCL built in`),
-		result: fail(report.Fatal, report.ScopeJob, "NCCLUnavailable", "",
+		result: fail(report.Fatal, report.ScopeJob, reasonNCCLUnavailable, "",
 			"request GPUs and use a CUDA build of PyTorch, or set --backend=gloo"),
 	},
 	{
@@ -238,41 +253,57 @@ var torchErrors = []struct {
 		result: warn(report.ScopeJob, "GPUShared", "",
 			"NCCL does not support pods that share a time-sliced GPU; use the gloo backend"),
 	},
+	{
+		pattern: regexp.MustCompile(`^(ImportError|ModuleNotFoundError):`),
+		result:  fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "", "fix the PyTorch installation in the image"),
+	},
 }
 
 var (
-	importErrorRE = regexp.MustCompile(`^(ImportError|ModuleNotFoundError):`)
 	// workerExitRE matches how torchrun reports a worker that exits without an exception, such as after a segmentation fault.
 	workerExitRE = regexp.MustCompile(`(failed \(exitcode: -?\d+\) local_rank: \d+)`)
 	// peerErrorRE matches errors that are caused by the failure of a peer process.
 	peerErrorRE = regexp.MustCompile(`(?i)connection (closed|reset)|broken pipe|remote process exited|failed to recv|SignalException`)
 )
 
-// classifyTorchError returns the result for a failed PyTorch command.
-// aborted is true if the command was canceled because another pod failed.
-func classifyTorchError(reasonPrefix string, cmdResult toolResult, aborted bool) report.Result {
+// torchErrorMessage returns the cause of a failed PyTorch command.
+func torchErrorMessage(cmdResult toolResult) string {
 	// The first exception is the root cause. Subsequent exceptions are raised by the launcher.
 	exception := firstMatch(pythonExceptionRE, cmdResult.stderr)
 	workerExit := firstMatch(workerExitRE, cmdResult.stderr)
 	lastLine := cmdResult.lastLine()
-	message := textutil.Truncate(cmp.Or(exception, workerExit, lastLine), 1024)
 
+	return textutil.Truncate(cmp.Or(exception, workerExit, lastLine), 1024)
+}
+
+// findKnownTorchError returns a result and true if a PyTorch command failed with one of torchErrors.
+func findKnownTorchError(cmdResult toolResult) (report.Result, bool) {
 	// NCCL prints error details after the exception. Ignore earlier output, which may contain unrelated warnings.
+	exception := firstMatch(pythonExceptionRE, cmdResult.stderr)
 	_, rest, _ := strings.Cut(cmdResult.stderr, exception)
 	for _, known := range torchErrors {
 		if exception != "" && known.pattern.MatchString(exception+rest) {
 			res := known.result
-			res.Message = message
-			return res
+			res.Message = torchErrorMessage(cmdResult)
+			return res, true
 		}
 	}
 
-	res := fail(report.Retryable, report.ScopeUnknown, reasonPrefix+"Failed", message, hintNetwork)
+	return report.Result{}, false
+}
+
+// classifyTorchError returns the result for a failed joint check.
+// aborted is true if the command was canceled because another pod failed.
+func classifyTorchError(reasonPrefix string, cmdResult toolResult, aborted bool) report.Result {
+	if res, known := findKnownTorchError(cmdResult); known {
+		return res
+	}
+
+	res := fail(report.Retryable, report.ScopeUnknown, reasonPrefix+"Failed", torchErrorMessage(cmdResult), hintNetwork)
+	exception := firstMatch(pythonExceptionRE, cmdResult.stderr)
 	abortedWhileWaiting := cmdResult.timedOut && exception == ""
 
 	switch {
-	case importErrorRE.MatchString(exception):
-		return fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", message, "fix the PyTorch installation in the image")
 	case cmdResult.timedOut && !aborted:
 		res.Reason = reasonPrefix + "Timeout"
 		res.Message = cmdResult.err.Error()

@@ -133,13 +133,19 @@ type Metrics struct {
 	BusBandwidthGBps float64 `json:"busBandwidthGBps,omitempty"`
 	// AllReduceBytes is the buffer size of the all-reduce. A small buffer does not reach the peak bandwidth.
 	AllReduceBytes int `json:"allReduceBytes,omitempty"`
+	// Transport is the network that NCCL selected for traffic between pods, such as Socket or IB.
+	Transport string `json:"transport,omitempty"`
 }
 
 // String describes the metrics of one check, or returns "" if there are none.
 func (m Metrics) String() string {
 	switch {
 	case m.AllReduceBytes > 0:
-		return fmt.Sprintf("bus bandwidth %.3g GB/s for %d MiB", m.BusBandwidthGBps, m.AllReduceBytes>>20)
+		text := fmt.Sprintf("bus bandwidth %.3g GB/s for %d MiB", m.BusBandwidthGBps, m.AllReduceBytes>>20)
+		if m.Transport != "" {
+			text += ", NCCL transport " + m.Transport
+		}
+		return text
 	case m.GPUs > 0:
 		return fmt.Sprintf("GPU count %d", m.GPUs)
 	}
