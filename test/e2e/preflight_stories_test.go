@@ -317,6 +317,7 @@ case "$1" in
 -L) each "GPU " ": NVIDIA H100 80GB HBM3 (UUID: GPU-a)" ;;
 *gpu_recovery_action) each "" ", $action" ;;
 *pstate) each "" ", NVIDIA H100 80GB HBM3, $driver, $ecc, [N/A], P0" ;;
+*) exit 2 ;;
 esac
 `
 }

@@ -155,6 +155,12 @@ var smiErrors = []struct {
 		hint:   hintRuntime,
 	},
 	{
+		text:   "Driver Not Loaded",
+		scope:  report.ScopeUnknown,
+		reason: reasonDriverNotLoaded,
+		hint:   hintRuntime,
+	},
+	{
 		text:   "Driver/library version mismatch",
 		scope:  report.ScopeUnknown,
 		reason: "DriverLibraryMismatch",

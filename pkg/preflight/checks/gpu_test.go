@@ -101,6 +101,9 @@ esac`
 		"action=Reset":                         {report.Reschedule, report.ScopeNode, "GPUResetRequired"},
 		"action='Drain P2P' brake=Active":      {report.Reschedule, report.ScopeNode, "GPUResetRequired"},
 		"action='[Unknown Error]'":             {report.Warning, report.ScopeUnknown, "GPUValueUnreadable"},
+		"action='Not Supported'":               {report.Pass, "", "Passed"},
+		"case $1 in *action) exit; esac":       {report.Warning, report.ScopeJob, "GPUToolFailed"},
+		"echo NVML: Driver Not Loaded; exit 9": {report.Reschedule, report.ScopeNode, "DriverNotLoaded"},
 		"ecc=many":                             {report.Warning, report.ScopeUnknown, "GPUValueUnreadable"},
 		"brake=Maybe":                          {report.Warning, report.ScopeUnknown, "GPUValueUnreadable"},
 		"brake=Active":                         {report.Warning, report.ScopeNode, "GPUThrottled"},
@@ -113,6 +116,7 @@ esac`
 	} {
 		t.Run(commands, func(t *testing.T) {
 			config := newConfig(t, map[string]string{"nvidia-smi": fmt.Sprintf(smi, commands)})
+			addGPUDeviceFiles(t, config, 2)
 			expectResult(t, runCheck(t, "gpu", config), want.outcome, want.scope, want.reason)
 		})
 	}
@@ -250,6 +254,7 @@ func TestPrivilegedContainer(t *testing.T) {
 -L) printf 'GPU 0: A100 (UUID: GPU-a)\nGPU 1: A100 (UUID: GPU-b)\nUnable to determine the device handle for GPU2\n'; exit 15 ;;
 *pstate*"-i 0") echo '0, A100, 535.104.05, 0, [N/A], P0' ;;
 *pstate*) echo '1, A100, 535.104.05, 17, [N/A], P0' ;;
+*) exit 2 ;;
 esac`
 	for own, want := range map[string]string{"GPU-a": "Passed", "0": "Passed", "GPU-b": "GPUMemoryErrors", "GPU-c": "GPULost"} {
 		python := fakePython(t, "'12.2'", `[ "$CUDA_VISIBLE_DEVICES" = `+own+` ] || exit 1`)

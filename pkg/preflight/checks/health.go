@@ -37,6 +37,8 @@ type gpuQuery struct {
 	fields []string
 	// optional is true if older drivers or GPUs do not support the query.
 	optional bool
+	// mayBeEmpty is true if GPUs that lack the feature may have no row.
+	mayBeEmpty bool
 }
 
 // gpuQueries are separate, because nvidia-smi rejects a whole query if it does not know one of its fields.
@@ -52,9 +54,10 @@ var gpuQueries = []gpuQuery{
 		fields: []string{"index", fieldName, "driver_version", fieldVolatileECC, fieldRetirementPending, "pstate"},
 	},
 	{
-		flag:     "--query-remapped-rows",
-		fields:   []string{"gpu_uuid", fieldRemapPending, fieldRemapFailure},
-		optional: true,
+		flag:       "--query-remapped-rows",
+		fields:     []string{"gpu_uuid", fieldRemapPending, fieldRemapFailure},
+		optional:   true,
+		mayBeEmpty: true,
 	},
 	{
 		flag:     "--query-gpu",
@@ -73,7 +76,7 @@ var gpuFlags = map[string]report.Result{
 }
 
 // unsupportedValues are the values of a field that does not apply to a GPU. They are normal on a healthy one.
-var unsupportedValues = []string{"[N/A]", "N/A", "[Not Supported]", "[Requested functionality has been deprecated]"}
+var unsupportedValues = []string{"N/A", "Not Supported", "Requested functionality has been deprecated"}
 
 // reading is the value of one field for one GPU.
 type reading struct {
@@ -98,7 +101,7 @@ func (c *checker) gpuHealth(ctx context.Context, list string, selector []string)
 		switch {
 		case res.Status == report.StatusFail:
 			return res
-		case query.optional && isUnsupportedQuery(output):
+		case query.optional && query.isUnsupported(output):
 		case failed:
 			findings = append(findings, res)
 		case len(rows) < physicalGPUs:
@@ -142,15 +145,15 @@ func (q gpuQuery) parse(output string) [][]reading {
 	return rows
 }
 
-// isUnsupportedQuery reports whether the driver does not know a query, or has no GPU to which it applies.
-func isUnsupportedQuery(output toolResult) bool {
+// isUnsupported reports whether the driver does not know a query, or has no GPU to which it applies.
+func (q gpuQuery) isUnsupported(output toolResult) bool {
 	const (
 		exitInvalidArgument = 2
 		exitNotAvailable    = 3
 	)
 
 	if output.exitCode == 0 {
-		return strings.TrimSpace(output.stdout) == ""
+		return q.mayBeEmpty && strings.TrimSpace(output.stdout) == ""
 	}
 
 	return output.exitCode == exitInvalidArgument || output.exitCode == exitNotAvailable
@@ -162,7 +165,7 @@ func (r reading) evaluate(all []reading) report.Result {
 	_, isFlag := gpuFlags[r.field]
 
 	switch {
-	case slices.Contains(unsupportedValues, r.value):
+	case slices.Contains(unsupportedValues, strings.Trim(r.value, "[]")):
 		return pass("")
 	case r.value == "[GPU requires reset]":
 		return nodeFault(reasonResetRequired, "must be reset")
