@@ -220,9 +220,7 @@ suite_pytorch() {
       ./pkg/preflight/checks ./cmd/preflight/app
   fi
   if [[ -z $python ]]; then python=$(hack/cluster/frameworks.sh)/torch/bin/python; fi
-  cd pkg/workerhook/tests
-  # Exit code 5 means that no test was selected.
-  "$python" -B -m unittest -v ${RUN:+-k "$RUN"} || { [[ $? == 5 && -n ${RUN:-} ]] || exit 1; }
+  "$python" -B pkg/workerhook/tests/run.py "${RUN:-}"
 }
 
 suite_compat() {

@@ -1,6 +1,7 @@
 """Runs real torchrun agents on the loopback interface, each with its own termination log, in place of pods."""
 
 import contextlib
+import importlib.metadata
 import json
 import os
 import pathlib
@@ -18,6 +19,13 @@ SOURCE = pathlib.Path(__file__).resolve().parent.parent / "python"
 TORCHRUN = [sys.executable, "-m", "torch.distributed.run"]
 TIMEOUT_SECONDS = 300
 
+# Starts one worker with the command and environment that torchrun uses.
+START_WORKER = """
+import os, subprocess, sys
+os.environ.update(RANK="0", LOCAL_RANK="0", WORLD_SIZE="1", LOCAL_WORLD_SIZE="1")
+sys.exit(subprocess.call([os.environ["PYTHON_EXEC"], "-u", *sys.argv[1:]]))
+"""
+
 on_demand = unittest.skipUnless(os.environ.get("TRAINJOB_LONG"), "set TRAINJOB_LONG=1")
 
 # Every script starts with these lines. It knows nothing about the hook.
@@ -33,8 +41,8 @@ print("started at", time.time())
 
 
 def has_gloo_flight_recorder():
-    check = "import torch; torch._C._distributed_c10d._dump_fr_trace"
-    return subprocess.run([sys.executable, "-c", check], stderr=subprocess.DEVNULL).returncode == 0
+    major, minor = importlib.metadata.version("torch").split(".")[:2]  # Importing PyTorch takes seconds.
+    return (int(major), int(minor)) >= (2, 9)
 
 
 def install_hook(directory, interpreter="/bin/sh"):
@@ -44,12 +52,6 @@ def install_hook(directory, interpreter="/bin/sh"):
     executable.write_text(f"#!{interpreter} {hook}/launch.py\n")
     executable.chmod(0o755)
     return str(executable)
-
-
-def free_port():
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return listener.getsockname()[1]
 
 
 class Pod:
@@ -102,9 +104,22 @@ class TrainingTestCase(unittest.TestCase):
         self.script = self.directory / "train.py"
         self.pods = []
 
+    def reserve_port(self):
+        """Returns a port that torchrun can listen on, and that the kernel does not assign to another test."""
+        holder = socket.socket()
+        self.addCleanup(holder.close)
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        return holder.getsockname()[1]
+
+    def start_worker(self, script, **options):
+        """Runs a script that needs no peers. Only long runs use torchrun for that, because it takes seconds to start."""
+        command = TORCHRUN if os.environ.get("TRAINJOB_LONG") else [sys.executable, "-c", START_WORKER]
+        self.start(script, pods=1, processes=1, prologue="", command=command, **options)
+
     def start(self, script, pods=2, processes=2, deadline=None, env=None, command=TORCHRUN, elastic=False, prologue=PROLOGUE):
         self.script.write_text(prologue + textwrap.dedent(script))
-        self.port = free_port()
+        self.port = self.reserve_port()
         common = {
             "PATH": os.pathsep.join([os.path.dirname(sys.executable), os.defpath]),
             "HOME": str(self.directory),

@@ -1,7 +1,7 @@
 import shutil
 import sys
 
-from cluster import TORCHRUN, TrainingTestCase, free_port, on_demand
+from cluster import TORCHRUN, TrainingTestCase, on_demand
 
 RAISE_ON = """
     def load_batch():
@@ -99,7 +99,7 @@ class ExceptionTest(TrainingTestCase):
         self.assertIsNone(self.pods[0].result)
 
     def test_child_processes_and_own_message(self):
-        self.start(
+        self.start_worker(
             """
             import os, subprocess, sys
             path = os.environ["TRAINJOB_TERMINATION_LOG"]
@@ -110,17 +110,14 @@ class ExceptionTest(TrainingTestCase):
             assert os.path.getsize(path) == 0
             open(path, "w").write("own message")
             raise ValueError("last")
-            """,
-            pods=1,
-            processes=1,
-            prologue="",
+            """
         )
         self.expect_failure()
         self.assertIn("ValueError: last", self.pods[0].log)
         self.assertEqual(self.pods[0].termination_log.read_text(), "own message")
 
     def test_long_message_fits(self):
-        self.start("raise ValueError('\\N{SNOWMAN}' * 9999 + '\\ud800')", pods=1, prologue="")
+        self.start_worker("raise ValueError('\\N{SNOWMAN}' * 9999 + '\\ud800')")
         self.expect_failure()
         self.assertTrue(self.pods[0].result["summary"].startswith("ValueError: \N{SNOWMAN}"))
         self.assertLess(len(self.pods[0].termination_log.read_bytes().partition(b"\n")[2]), 2048)
@@ -140,7 +137,7 @@ class LauncherTest(TrainingTestCase):
         self.expect_exception(["bash", "-c", 'torchrun "$0"; exit $?'])
 
     def test_accelerate(self):
-        port = f"--main_process_port={free_port()}"
+        port = f"--main_process_port={self.reserve_port()}"
         self.expect_exception([self.require("accelerate"), "launch", "--multi_gpu", "--num_processes=2", port])
 
     def test_torchtune(self):

@@ -86,6 +86,7 @@ class HangTest(TrainingTestCase):
         self.start("dist.broadcast(tensor, 0) if rank == 2 else dist.all_reduce(tensor)  # fault", deadline=DEADLINE)
         self.expect_stop(2, 1, f"rank 2 called broadcast at {self.line_of('# fault')} in <module>, but ranks 0, 1 and 3")
 
+    @on_demand
     def test_subgroups(self):
         # Rank 3 has joined the most collectives, and rank 2 is missing from the group in which the most ranks wait.
         self.start(
@@ -129,6 +130,7 @@ class HangTest(TrainingTestCase):
         self.start(HANG_ON.format(rank=0, fault="os.kill(os.getppid(), signal.SIGSTOP); time.sleep(3600)"), deadline=DEADLINE)
         self.expect_stop(None, None, "could not compare its state with the other processes")
 
+    @on_demand
     def test_collective_timeout_without_a_deadline(self):
         self.start(HANG_ON.format(rank=1, fault=BLOCKED_LOCK), env={"COLLECTIVE_TIMEOUT": "40"})
         self.expect_failure()

@@ -104,11 +104,11 @@ class EnvironmentTest(TrainingTestCase):
         self.assertIn(f"from the image {venv}/bin/python", lines[0])
 
     def test_unusual_environment_variable(self):
-        self.start("import os\nassert os.environ['app.mode'] == 'a=b'", pods=1, processes=1, prologue="", env={"app.mode": "a=b"})
+        self.start_worker("import os\nassert os.environ['app.mode'] == 'a=b'", env={"app.mode": "a=b"})
         self.expect_success()
 
     def test_missing_termination_log(self):
-        self.start("", pods=1, env={"TRAINJOB_TERMINATION_LOG": "/nonexistent"})
+        self.start("", pods=1, prologue="", env={"TRAINJOB_TERMINATION_LOG": "/nonexistent"})
         self.expect_success()
         self.assertEqual(self.pods[0].log.count("trainjob-hook: the termination message is off"), 2)
 
@@ -125,7 +125,7 @@ class EnvironmentTest(TrainingTestCase):
 
     def test_script_that_reuses_the_file_descriptor(self):
         script = "import os\nos.closerange(3, 100)\nfile = open('data', 'w')\nraise ValueError()"
-        self.start(script, pods=1, processes=1, prologue="")
+        self.start_worker(script)
         self.expect_failure()
         self.assertEqual((self.directory / "data").read_text(), "")
 
