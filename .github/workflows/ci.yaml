@@ -59,6 +59,19 @@ jobs:
     - run: make demo
     - run: make test
 
+  # The test job skips these checks, because its container has no conda client.
+  python:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+    - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      with:
+        persist-credentials: false
+    - name: Add the runner's conda to PATH
+      run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
+    - run: hack/python-lint.sh
+    - run: hack/test.sh pytorch
+
   vulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
