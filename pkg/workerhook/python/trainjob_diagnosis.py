@@ -14,7 +14,8 @@ import traceback
 # - waiting is the [group, number, name] of the operation that it waits in, or None.
 # - communicating is true if it seems to be in a call that the flight recorder does not show, such as Gloo's recv.
 # - location is its line of code.
-Report = collections.namedtuple("Report", "rank pod_index joined waiting communicating location")
+# - idle_seconds is the time since one of its collectives last started or finished.
+Report = collections.namedtuple("Report", "rank pod_index joined waiting communicating location idle_seconds")
 
 # rank and pod_index identify the suspect, and are None if they are unknown. stop is true if the deadline has passed.
 # location is the line at which the suspect is stuck, or None if it is unknown or the suspect waits in a collective itself.

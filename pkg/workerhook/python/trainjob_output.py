@@ -12,6 +12,10 @@ EXCEPTION = "Exception"
 PEER_ERROR = "PeerError"
 HANG = "Hang"
 
+# The topics that only one worker in each pod logs.
+WATCHED = 0
+NOT_WATCHED = 1
+
 HEADER_PREFIX = "trainjob-hook/v1 "
 MAX_HEADER_BYTES = 256
 # The controller keeps 2048 bytes of the text that follows the header.
@@ -64,13 +68,16 @@ class TerminationLog:
     """The termination message, which all workers in the pod share.
 
     The workers coordinate through POSIX locks on the file, which need no other writable path and end with their process.
-    Byte 0 guards the content. Each running worker holds the byte at 1 + its local rank.
+    Byte 0 guards the content. Each running worker holds the byte at 1 + its local rank. The worker that has logged a topic
+    holds one of the bytes after those.
     """
 
     def __init__(self, path, local_rank, local_size):
         self.thread_lock = threading.Lock()
         self.own_byte = 1 + local_rank
         self.sibling_bytes = [1 + rank for rank in range(local_size) if rank != local_rank]
+        self.first_topic_byte = 1 + local_size
+        self.logged_topics = set()
         self.usable = False
         with optional("the termination message"):
             self.fd = os.open(path, os.O_RDWR)
@@ -121,6 +128,19 @@ class TerminationLog:
         """
         with contextlib.suppress(Exception):
             return self.usable and self._header().get("stop")
+        return False
+
+    def log_once(self, topic, text):
+        """Logs a text, unless a worker in this pod has already logged that topic."""
+        if topic not in self.logged_topics and self._claim(topic) is not False:
+            log(text)
+        self.logged_topics.add(topic)
+
+    @exclusive
+    def _claim(self, topic):
+        with contextlib.suppress(BlockingIOError, PermissionError):
+            fcntl.lockf(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, self.first_topic_byte + topic)
+            return True
         return False
 
     def _header(self):

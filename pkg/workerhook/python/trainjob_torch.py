@@ -3,6 +3,8 @@
 import collections
 import contextlib
 import datetime
+import functools
+import os
 import pickle
 import sys
 
@@ -12,16 +14,23 @@ STORE_TIMEOUT_SECONDS = 5
 # the collectives of that group from 1, and is None for a send or receive.
 Operation = collections.namedtuple("Operation", "group number name")
 
+# The hook treats init_process_group as the collective that precedes all others in the default group.
+INIT = Operation(group="0", number=0, name="init_process_group")
+
 
 def distributed():
     return sys.modules.get("torch.distributed")
 
 
-def is_initialized():
-    """Reports whether the script has a default process group. It is safe to call while the script imports PyTorch."""
-    if "torch.distributed" not in sys.modules or getattr(sys.modules["torch"].__spec__, "_initializing", False):
-        return False
-    return not getattr(distributed().__spec__, "_initializing", False) and distributed().is_initialized() is True
+def is_imported():
+    """Reports whether the script has finished importing PyTorch, which all other functions require."""
+    modules = [sys.modules.get("torch"), distributed()]
+    return all(module and not getattr(module.__spec__, "_initializing", False) for module in modules)
+
+
+def has_called_init():
+    """Reports whether the script has reached init_process_group, which counts the group before it waits for the other ranks."""
+    return distributed().distributed_c10d._world.group_count > 0
 
 
 def groups():
@@ -39,24 +48,49 @@ def shortest_timeout():
     return shortest
 
 
-def read_flight_recorders(with_entries):
-    """Returns the content of NCCL's flight recorder and of Gloo's, for those that this version of PyTorch has."""
+def backends():
+    """Returns the sorted names of the backends that this rank's process groups communicate through."""
+    names = set()
+    for group in groups().values():
+        # A group that is implemented in Python is its own backend.
+        implementations = [group._get_backend(device) for device in group._device_types] or [group]
+        names.update(implementation.name() for implementation in implementations)
+    return sorted(names - {"fake"})  # A device mesh uses it for dimensions that never communicate.
+
+
+def find_flight_recorder(backend):
+    """Returns the function that dumps a backend's recorder. PyTorch returns an empty dump for any name, so this knows each one."""
     torch = sys.modules["torch"]
-    names = ["_dump_fr_trace", "_dump_nccl_trace"]
-    if torch.version.hip:
-        names.remove("_dump_nccl_trace")  # With ROCm, each call also dumps and logs the state of every communicator.
+    c10d = torch._C._distributed_c10d
+
+    if backend == "gloo" and hasattr(c10d, "_dump_fr_trace"):
+        return c10d._dump_fr_trace
+    if backend == "nccl" and not torch.version.hip:  # With ROCm, each call also dumps and logs the state of every communicator.
+        return c10d._dump_nccl_trace
+    if backend == "nccl2":  # A script that asks for "nccl" gets this backend since PyTorch 2.15.
+        return functools.partial(c10d._dump_fr_trace, backend=backend)
+
+    raise LookupError(f"the backend {backend} has no readable flight recorder in PyTorch {torch.__version__}")
+
+
+def read_flight_recorders(with_entries):
+    """Returns the content of each backend's flight recorder. It raises an error unless it can read all of them."""
+    variable = "TORCH_FR_BUFFER_SIZE" if "TORCH_FR_BUFFER_SIZE" in os.environ else "TORCH_NCCL_TRACE_BUFFER_SIZE"
+    if os.environ.get(variable) == "0":
+        raise LookupError(f"{variable}=0 turns the flight recorder off: set it to 2000")
+
     dumps = {}
-    for name in names:
-        dump = getattr(torch._C._distributed_c10d, name, None)
-        if dump:
-            dumps[name] = pickle.loads(dump(includeCollectives=with_entries, includeStackTraces=False, onlyActive=False))
-    if not dumps:
-        raise LookupError(f"PyTorch {torch.__version__} has no flight recorder for this backend")
+    for backend in backends():
+        dump = find_flight_recorder(backend)
+        dumps[backend] = pickle.loads(dump(includeCollectives=with_entries, includeStackTraces=False, onlyActive=False))
     return dumps
 
 
 def read_counters():
     """Returns the numbers of the last enqueued and the last completed operation of each group. It takes microseconds."""
+    if not distributed().is_initialized():
+        return {INIT: has_called_init()}
+
     return {
         (name, pg_id): counters_of(status)
         for name, dump in read_flight_recorders(with_entries=False).items()
@@ -75,6 +109,11 @@ def read_operations():
     entries alone cannot either, because NCCL never retires some of them. This takes up to 100 ms and queries the CUDA events
     of unfinished operations, so call it only after the counters have stopped changing.
     """
+    if not distributed().is_initialized():
+        if has_called_init():
+            return {INIT.group: INIT.number}, INIT
+        return {INIT.group: INIT.number - 1}, None
+
     joined = dict.fromkeys(groups(), 0)
     unfinished = []
     for dump in read_flight_recorders(with_entries=True).values():

@@ -4,10 +4,14 @@ The monitor thread reads the flight recorder's counters, which involves no other
 changing for the diagnosis delay does the exchange thread connect to torchrun's store. A waiting worker then opens a round,
 every idle worker appends its report, and the opener publishes the diagnosis. A store that does not respond blocks only the
 exchange thread, so the monitor can still enforce the deadline.
+
+A rank can wait on purpose while others train, so the deadline counts from when any rank last advanced. With a deadline, the
+publisher thread of a rank that advances therefore increments a counter in the store.
 """
 
 import _thread
 import json
+import math
 import os
 import signal
 import threading
@@ -16,7 +20,7 @@ import traceback
 
 import trainjob_torch
 from trainjob_diagnosis import Diagnosis, Report, diagnose, is_communicating, locate, main_stack
-from trainjob_output import HANG, log, optional
+from trainjob_output import HANG, NOT_WATCHED, WATCHED, log, optional
 
 POLL_SECONDS = 1
 # A longer gap between two polls means that this process was not running, which does not count as waiting.
@@ -60,6 +64,8 @@ class Watcher:
 
         self.counters = None
         self.idle_seconds = 0  # The time since a collective last started or finished in this process.
+        self.peer_advanced_at = 0  # The value of idle_seconds when another process last advanced.
+        self.unpublished_progress = False
         self.delay = MAX_DELAY_SECONDS
         self.paused = False  # True once the process has been idle for the diagnosis delay.
         self.waiting = None  # The operation that this process waits in during the pause.
@@ -70,6 +76,8 @@ class Watcher:
     def start(self):
         if self.world_size > 1:
             self.start_thread("hang detection", self.monitor)
+        elif math.isfinite(self.deadline):
+            log("hangs are not detected: there is only one process")
 
     def start_thread(self, part, target):
         lock = self.running.setdefault(part, threading.Lock())
@@ -93,7 +101,7 @@ class Watcher:
         try:
             while not self.closed.wait(POLL_SECONDS):
                 now = time.monotonic()
-                if trainjob_torch.is_initialized():
+                if trainjob_torch.is_imported():
                     self.poll(min(now - last_poll, MAX_POLL_GAP_SECONDS))
                 else:
                     self.note_progress(None)
@@ -106,9 +114,12 @@ class Watcher:
     def poll(self, elapsed):
         if self.output.stop_recorded():
             self.exit()
-        counters = trainjob_torch.read_counters()
-        if counters != self.counters:
+
+        counters = self.read_counters()
+        # A process that the hook cannot see may be training, so it counts as advancing.
+        if counters is None or counters != self.counters:
             self.note_progress(counters)
+            self.share_progress()
             return
 
         self.idle_seconds += elapsed
@@ -121,13 +132,46 @@ class Watcher:
                 self.pause_start = int(time.time() - self.idle_seconds)
                 self.paused = True
                 self.start_thread("hang diagnosis", self.exchange)
-        elif self.has_waited(self.deadline + 3 * self.round_seconds):
+        elif self.is_overdue(grace_seconds=3 * self.round_seconds):
             self.stop_alone()
+
+    def read_counters(self):
+        """Returns the counters, or None if any are unreadable. It logs what is watched once a collective has been recorded."""
+        try:
+            counters = trainjob_torch.read_counters()
+        except Exception as error:
+            self.output.log_once(NOT_WATCHED, f"hangs are not detected: {error!r:.300}")
+            return None
+
+        if math.isfinite(self.deadline) and counters and trainjob_torch.INIT not in counters:
+            backends = " and ".join(sorted({backend for backend, _ in counters}))
+            rule = f"the workers stop if one waits and none advances for {self.deadline:.0f}s (progressDeadlineSeconds)"
+            self.output.log_once(WATCHED, f"watching the {backends} collectives of {self.world_size} processes: {rule}")
+        return counters
+
+    def share_progress(self):
+        if math.isfinite(self.deadline):
+            self.unpublished_progress = True
+            self.start_thread("the progress counter", self.publish)
+
+    def publish(self):
+        # The last increment before a hang must precede the diagnosis delay. Otherwise, it would postpone the deadline.
+        interval = min(self.deadline / 2, MAX_DELAY_SECONDS) / 2
+        store = None
+        while not self.closed.wait(interval):
+            if self.unpublished_progress:
+                self.unpublished_progress = False
+                store = store or trainjob_torch.connect_to_store(self.env)
+                store.add("progress", 1)
+
+    def note_peer_progress(self, seconds_ago):
+        self.peer_advanced_at = max(self.peer_advanced_at, self.idle_seconds - seconds_ago)
 
     def note_progress(self, counters):
         self.waiting = None
         self.paused = False
         self.idle_seconds = 0
+        self.peer_advanced_at = 0
         self.counters = counters
         if self.diagnosis and self.withdraw_time is None:
             self.withdraw_time = time.monotonic() + WITHDRAW_AFTER_SECONDS
@@ -135,6 +179,12 @@ class Watcher:
     def has_waited(self, seconds):
         """Reports whether this process has been in one operation for that long, and still is."""
         return bool(self.waiting) and self.idle_seconds >= seconds and trainjob_torch.read_counters() == self.counters
+
+    def is_overdue(self, grace_seconds=0):
+        """Reports whether this process is waiting, and no process has advanced for the deadline. Every stop requires this."""
+        if self.waiting == trainjob_torch.INIT:
+            return False  # Rank 0 often downloads data first, and the call has its own timeout.
+        return self.has_waited(self.peer_advanced_at + self.deadline + grace_seconds)
 
     def withdraw(self):
         if self.diagnosis.rank == self.rank:
@@ -197,11 +247,12 @@ class Watcher:
 
 
 class Exchange:
-    """The rounds of one pause. The store's keys are "round", and ROUND/reports and ROUND/diagnosis for each round."""
+    """The rounds of one pause. The store's keys are "progress", "round", and ROUND/reports and ROUND/diagnosis for each round."""
 
     def __init__(self, watcher, store):
         self.watcher = watcher
         self.store = store
+        self.progress = self.read("progress")
         self.round = None  # The latest round that this process has seen.
         self.round_expiry = 0  # Until then, this process expects a diagnosis for that round.
         self.next_round_after = 0  # The time in the collective after which this process opens another round.
@@ -209,15 +260,24 @@ class Exchange:
     def read(self, key):
         return self.store.get(key).decode() if self.store.check([key]) is True else ""
 
+    def check_progress(self):
+        progress = self.read("progress")
+        if progress != self.progress:
+            self.progress = progress
+            self.watcher.note_peer_progress(seconds_ago=0)
+
     def run(self):
         watcher = self.watcher
         while watcher.paused and not watcher.closed.is_set():
+            if watcher.waiting:
+                self.check_progress()
+
             current = self.read("round")
             if current != self.round:
                 self.join(current)
             if time.monotonic() < self.round_expiry:
                 self.receive_diagnosis()
-            elif watcher.has_waited(self.next_round_after):
+            elif watcher.has_waited(self.next_round_after) or watcher.is_overdue():
                 self.open_round()
             watcher.closed.wait(watcher.store_poll_seconds)
 
@@ -228,7 +288,15 @@ class Exchange:
             return
         stack = main_stack()
         joined, waiting = trainjob_torch.read_operations()
-        report = Report(self.watcher.rank, find_pod_index(self.watcher.env), joined, waiting, is_communicating(stack), locate(stack))
+        report = Report(
+            rank=self.watcher.rank,
+            pod_index=find_pod_index(self.watcher.env),
+            joined=joined,
+            waiting=waiting,
+            communicating=is_communicating(stack),
+            location=locate(stack),
+            idle_seconds=self.watcher.idle_seconds,
+        )
         self.store.append(f"{current}/reports", json.dumps(report) + "\n")
         self.round_expiry = time.monotonic() + self.watcher.round_seconds + REPORT_SECONDS
 
@@ -238,8 +306,11 @@ class Exchange:
             return
         watcher = self.watcher
         self.round_expiry = 0
-        self.next_round_after = min(watcher.idle_seconds + watcher.delay, watcher.deadline)
-        diagnosis = Diagnosis(*json.loads(published))
+        self.next_round_after = watcher.idle_seconds + watcher.delay
+
+        fields, shortest_idle = json.loads(published)
+        diagnosis = Diagnosis(*fields)
+        watcher.note_peer_progress(seconds_ago=shortest_idle)
         watcher.accept(diagnosis)
         if diagnosis.stop:
             # The store ends with the first pod, so give the other workers time to read the diagnosis.
@@ -251,16 +322,24 @@ class Exchange:
         name = os.urandom(8).hex()
         if self.store.compare_set("round", self.round, name).decode() != name:
             return  # Another process was first.
+
+        opened = time.monotonic()
         self.join(name)
         reports = self.collect_reports()
         if not watcher.has_waited(0):
             return
 
+        # The counter shows progress since this pause began, and the reports show progress before that.
+        report_age = time.monotonic() - opened + POLL_SECONDS
+        shortest_idle = min(report.idle_seconds for report in reports.values()) + report_age
+        watcher.note_peer_progress(seconds_ago=shortest_idle)
+        self.check_progress()
+
         rank, message = diagnose(reports.values(), watcher.world_size)
         suspect = reports.get(rank)
         location = suspect.location if suspect and not suspect.waiting else None
-        diagnosis = Diagnosis(rank, self.pod_index_of(rank, reports), message, watcher.has_waited(watcher.deadline), location)
-        self.store.set(f"{name}/diagnosis", json.dumps(diagnosis))
+        diagnosis = Diagnosis(rank, self.pod_index_of(rank, reports), message, watcher.is_overdue(), location)
+        self.store.set(f"{name}/diagnosis", json.dumps([diagnosis, shortest_idle]))
         self.store.delete_key(f"{name}/reports")
         pod = "" if diagnosis.pod_index is None else f" (in pod {diagnosis.pod_index})"
         log(f"after {watcher.idle_seconds:.0f}s in one collective: {message}{pod}")

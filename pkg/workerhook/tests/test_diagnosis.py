@@ -10,7 +10,7 @@ from trainjob_diagnosis import Report, diagnose  # noqa: E402
 
 
 def report(rank, joined, waiting=None, communicating=False):
-    return Report(rank, 0, joined, waiting, communicating or bool(waiting), f"train.py:{rank} in step")
+    return Report(rank, 0, joined, waiting, communicating or bool(waiting), f"train.py:{rank} in step", idle_seconds=300)
 
 
 def waiter(rank, group="world", number=5, name="all_reduce", **joined):

@@ -5,9 +5,10 @@ import sys
 import time
 import unittest
 
-from cluster import TrainingTestCase, has_gloo_flight_recorder, on_demand
+from cluster import PROLOGUE, TrainingTestCase, has_gloo_flight_recorder, on_demand
 
 DEADLINE = 16
+SHORT_DEADLINE = 8
 
 HANG_ON = """
     def load_batch():
@@ -17,6 +18,17 @@ HANG_ON = """
     dist.all_reduce(tensor)
 """
 BLOCKED_LOCK = "lock = threading.Lock(); lock.acquire(); lock.acquire()"
+
+# Presents Gloo's recorder through the API of a backend that needs a GPU. As in PyTorch, the wrong call returns an empty dump.
+STAND_IN = """
+import pickle, torch
+c10d = torch._C._distributed_c10d
+def dump(backend="gloo", real=c10d._dump_fr_trace, **options):
+    return real(**options) if backend == BACKEND else pickle.dumps({"pg_status": {}})
+c10d._dump_fr_trace = dump
+c10d._dump_nccl_trace = lambda **options: dump("nccl", **options)
+c10d.Backend.name = lambda _: BACKEND
+"""
 
 
 def setUpModule():
@@ -45,6 +57,40 @@ class HangTest(TrainingTestCase):
         script = "\n    signal.signal(signal.SIGTERM, lambda *_: None)" + HANG_ON.format(rank=3, fault=BLOCKED_LOCK)
         self.start(script, deadline=DEADLINE, env={"TORCH_ELASTIC_SHUTDOWN_TIMEOUT": "3600"})
         self.expect_line(3, 1)
+        for pod in self.pods:
+            self.assertEqual(pod.log.count("trainjob-hook: watching the gloo collectives of 4 processes"), 1, self.logs())
+
+    def expect_line_with_stand_in(self, backend):
+        prologue = f"BACKEND = {backend!r}" + STAND_IN + PROLOGUE
+        self.start(HANG_ON.format(rank=1, fault=BLOCKED_LOCK), pods=1, deadline=SHORT_DEADLINE, prologue=prologue)
+        self.expect_line(1, 0)
+        self.assertIn(f"watching the {backend} collectives", self.pods[0].log)
+
+    @on_demand
+    def test_nccl_stand_in(self):
+        self.expect_line_with_stand_in("nccl")
+
+    def test_nccl2_stand_in(self):
+        self.expect_line_with_stand_in("nccl2")
+
+    @on_demand
+    def test_deadline_counts_from_the_last_progress_of_any_rank(self):
+        # Rank 1 stops advancing before rank 0 first reads the progress counter.
+        script = """
+            alone = dist.new_group([1])
+            def load_batch():
+                if rank == 1:
+                    time.sleep(8)
+                    print("last step at", time.time())
+                    dist.all_reduce(tensor, group=alone)
+                    time.sleep(3600)  # fault
+            load_batch()
+            dist.all_reduce(tensor)
+            """
+        self.start(script, pods=1, deadline=40)
+        self.expect_line(1, 0)
+        last_step = int(re.search(r"last step at (\d+)", self.pods[0].log)[1])
+        self.assertGreaterEqual(self.pods[0].result["time"] - last_step, 37)
 
     @on_demand
     def test_busy_loop(self):
@@ -171,7 +217,56 @@ class NeverStoppedTest(TrainingTestCase):
     def test_pause_on_all_ranks(self):
         self.start("time.sleep(35)\ndist.all_reduce(tensor)", pods=1, deadline=6)
         self.expect_success()
-        self.assertNotIn("trainjob-hook", self.logs())
+        self.assertNotIn("all_reduce", self.logs())
+
+    def test_evaluator_waits_while_a_subgroup_trains(self):
+        # Training also outlasts the time after which a process stops without a round.
+        script = """
+            trainers = dist.new_group([0, 1, 2])
+            for _ in range(35 if rank < 3 else 0):
+                time.sleep(1)
+                dist.all_reduce(tensor, group=trainers)
+            dist.broadcast(tensor, 0)
+            """
+        self.start(script, deadline=12)
+        self.expect_success()
+
+    def test_backend_without_a_flight_recorder(self):
+        script = """
+            class Custom(dist.ProcessGroup):
+                def getBackendName(self):
+                    return "custom"
+            dist.Backend.register_backend("custom", lambda store, rank, size, timeout: Custom(rank, size), devices=["cpu"])
+            training = dist.new_group(backend="custom")
+            if rank == 0:
+                time.sleep(16)
+            dist.barrier()
+            """
+        self.start(script, pods=1, deadline=SHORT_DEADLINE)
+        self.expect_success()
+        self.assertEqual(self.pods[0].log.count("the backend custom has no readable flight recorder"), 1, self.logs())
+
+    @on_demand
+    def test_flight_recorder_that_is_turned_off(self):
+        self.start("time.sleep(3600)", pods=1, deadline=DEADLINE, env={"TORCH_FR_BUFFER_SIZE": "0"})
+        self.wait_for("the log line", lambda: "TORCH_FR_BUFFER_SIZE=0 turns the flight recorder off" in self.pods[0].log)
+        self.assertNotIn("watching", self.pods[0].log)
+
+    def test_download_before_init_process_group(self):
+        script = """
+            import os, time, torch.distributed as dist
+            while os.environ["RANK"] == "0" and not os.path.exists("downloaded"): time.sleep(0.1)
+            dist.init_process_group("gloo")
+            dist.barrier()
+            """
+        self.start(script, pods=1, deadline=SHORT_DEADLINE, prologue="")
+
+        # The third diagnosis comes after the deadline.
+        diagnosis = f"rank 0 has not joined init_process_group; it is at {self.line_of('downloaded')}"
+        self.wait_for("three diagnoses", lambda: self.pods[0].log.count(diagnosis) >= 3)
+        (self.directory / "downloaded").touch()
+        self.expect_success()
+        self.assertIsNone(self.pods[0].result)
 
     def test_pause_on_one_rank_is_withdrawn(self):
         self.start(
@@ -209,6 +304,7 @@ class NeverStoppedTest(TrainingTestCase):
     def test_single_process(self):
         self.start("time.sleep(35)", pods=1, processes=1, deadline=6)
         self.expect_success()
+        self.assertIn("hangs are not detected: there is only one process", self.pods[0].log)
 
     @on_demand
     def test_frozen_job(self):
@@ -225,7 +321,7 @@ class NeverStoppedTest(TrainingTestCase):
         self.expect_success()
 
     @on_demand
-    def test_healthy_job_does_not_connect_to_the_store(self):
+    def test_healthy_job_without_a_deadline_does_not_connect_to_the_store(self):
         self.start(
             """
             dist.TCPStore = lambda *args, **kwargs: print("connected")
@@ -234,7 +330,7 @@ class NeverStoppedTest(TrainingTestCase):
                 dist.all_reduce(tensor)
             """,
             pods=1,
-            deadline=DEADLINE,
+            env={"COLLECTIVE_TIMEOUT": "16"},
         )
         self.expect_success()
         self.assertNotIn("connected", self.pods[0].log)

@@ -23,7 +23,7 @@ BREAK_API = """
     def break_store(name):
         def create(*args, real=dist.PrefixStore):
             store = real(*args)
-            methods = {method: getattr(store, method) for method in ("check", "get", "set", "append", "compare_set", "delete_key")}
+            methods = {method: getattr(store, method) for method in ("add", "check", "get", "set", "append", "compare_set", "delete_key")}
             copy = types.SimpleNamespace(**methods)
             replace(copy, name)
             return copy
@@ -41,10 +41,8 @@ API_GROUPS = {
     "recorder": [
         "replace(dist, 'is_initialized')",
         "replace(c10d, '_dump_fr_trace') if hasattr(c10d, '_dump_fr_trace') else None",
-        "setattr(c10d, '_dump_nccl_trace', broken)",
         "break_entries() if hasattr(c10d, '_dump_fr_trace') else None",
         "replace(dist, 'distributed_c10d')",
-        "replace(torch.version, 'hip')",
     ],
     "connection": [
         "replace(dist, 'TCPStore')",
@@ -52,7 +50,7 @@ API_GROUPS = {
         "replace(dist.ProcessGroup, '_get_backend')",
         "break_store('check')",
     ],
-    **{method: [f"break_store('{method}')"] * 2 for method in ("get", "set", "append", "compare_set", "delete_key")},
+    **{method: [f"break_store('{method}')"] * 2 for method in ("add", "get", "set", "append", "compare_set", "delete_key")},
 }
 
 
@@ -66,7 +64,8 @@ def add_broken_api_test(group, mode):
         self.start(f"\n    MODE, APIS = {mode!r}, {apis!r}" + BREAK_API, pods=1, processes=len(apis), deadline=30)
         self.expect_success()
         self.assertNotIn("Traceback", self.pods[0].log)
-        self.assertLessEqual(self.pods[0].log.count(" is off: "), len(apis), self.logs())
+        for part in "hang detection", "hang diagnosis", "the progress counter":
+            self.assertLessEqual(self.pods[0].log.count(f"{part} is off: "), len(apis), self.logs())
 
     in_ci = group == "recorder" and mode == "nonsense"
     setattr(BrokenPyTorchTest, f"test_{group}_{mode}", test if in_ci else on_demand(test))
