@@ -5,7 +5,8 @@
 case $(readlink "/proc/$PPID/exe") in
 */python*) exec "/proc/$PPID/exe" "$0" "$@" ;;
 esac
-echo "trainjob-hook: diagnostics are off: the parent process is not Python" >&2
+echo "trainjob-hook: the parent process is not Python, so PYTHON_EXEC runs the default interpreter without diagnostics." \
+  "If your script uses PYTHON_EXEC to select another one, set TRAINJOB_WORKER_HOOK=Disabled in spec.trainer.env." >&2
 shift
 exec "$(command -v python3 || command -v python)" "$@"
 ":"""

@@ -1,12 +1,6 @@
 """Finds the process that the others are waiting for, from a report by each process that can still run Python."""
 
 import collections
-import linecache
-import os
-import re
-import sys
-import threading
-import traceback
 
 # The state of one process:
 # - rank is its global rank, and pod_index is the index of its pod, or None.
@@ -15,38 +9,21 @@ import traceback
 # - communicating is true if it seems to be in a call that the flight recorder does not show, such as Gloo's recv.
 # - location is its line of code.
 # - idle_seconds is the time since one of its collectives last started or finished.
-Report = collections.namedtuple("Report", "rank pod_index joined waiting communicating location idle_seconds")
+# - error summarizes the exception that it is handling, or is None.
+Report = collections.namedtuple("Report", "rank pod_index joined waiting communicating location idle_seconds error")
 
 # rank and pod_index identify the suspect, and are None if they are unknown. stop is true if the deadline has passed.
-# location is the line at which the suspect is stuck, or None if it is unknown or the suspect waits in a collective itself.
+# location is the result of stuck_at for the suspect, or None.
 Diagnosis = collections.namedtuple("Diagnosis", "rank pod_index message stop location", defaults=[None])
 
 MAX_LISTED_RANKS = 8
 
 
-def main_stack():
-    """Returns the frames of the main thread with their line numbers, innermost first."""
-    return list(traceback.walk_stack(sys._current_frames()[threading.main_thread().ident]))
-
-
-def locate(stack):
-    """Describes the innermost line of the user's code. If all code is installed as packages, it skips only PyTorch."""
-
-    def distance_from_user(entry):
-        path = entry[0].f_code.co_filename
-        if re.search(r"/(site|dist)-packages/", path):
-            return 2 if "-packages/torch/" in path else 1
-        return 3 if path.startswith(("<frozen", os.path.dirname(os.__file__) + os.sep)) else 0
-
-    frame, line = min(stack, key=distance_from_user)
-    return f"{os.path.basename(frame.f_code.co_filename)}:{line} in {frame.f_code.co_name}"
-
-
-def is_communicating(stack):
-    """Reports whether the innermost frame is in torch.distributed's own calls, or waits for an asynchronous operation."""
-    frame, line = stack[0]
-    path = frame.f_code.co_filename
-    return path.endswith("/distributed_c10d.py") or ".wait()" in linecache.getline(path, line)
+def stuck_at(report):
+    """Describes where a suspect is stuck. It returns None if the line explains nothing, because it is only a collective."""
+    if report.error:
+        return f"{report.location} while handling {report.error}"
+    return None if report.waiting else report.location
 
 
 def describe_ranks(ranks):
@@ -88,6 +65,15 @@ class Snapshot:
 
     def busy_member(self):
         return self.has_not_joined(self.busy)
+
+    def blocked_cleanup(self):
+        """Matches a process that an exception has taken to another call than the others, such as a barrier in a finally block."""
+        usual_lines = {report.location for report in self.reports if not report.error}
+        failed = [report for report in self.reports if report.error and report.location not in usual_lines]
+        blocked = [report for report in failed if report.waiting or report.communicating]
+        if not blocked or not usual_lines or self.silent:
+            return None
+        return [report.rank for report in blocked], f"rank {blocked[0].rank} is blocked at {stuck_at(blocked[0])}"
 
     def mismatched_collective(self):
         calls = collections.defaultdict(lambda: collections.defaultdict(list))
@@ -160,6 +146,7 @@ def diagnose(reports, world_size):
     snapshot = Snapshot(reports, world_size)
     ranks, message = (
         snapshot.busy_member()
+        or snapshot.blocked_cleanup()
         or snapshot.mismatched_collective()
         or snapshot.no_response()
         or snapshot.busy_sender()

@@ -5,72 +5,26 @@ imported it, and turns a part off when that part raises an error. It supports Py
 """
 
 import atexit
+import faulthandler
 import os
-import re
 import signal
 import sys
 import time
 import traceback
 
-from trainjob_diagnosis import locate
-from trainjob_output import EXCEPTION, PEER_ERROR, TerminationLog, optional
+from trainjob_errors import first_in_chain, is_peer_error, summarize
+from trainjob_exit import watch_exits
+from trainjob_output import EXCEPTION, PEER_ERROR, TerminationLog, log, optional
 from trainjob_sampler import Server
 from trainjob_watcher import Watcher, start_hidden_thread
 
-# Matches an exception that only says that another process has gone away or did not respond in time.
-PEER_ERROR_PATTERN = (
-    r"Connection closed by peer|gloo.*(Connection reset by peer|Broken pipe|Timed out waiting|Application timeout)"
-    r"|ncclRemoteError|remote process exited|collective operation timeout|NCCL communicator was aborted|retrieving ncclUniqueId"
-    r"|^DistNetworkError|^DistStoreError|is killed by signal: Terminated"
-)
 # A worker can close its connections shortly before it records its exception or exits, so its peers notice first.
 SIBLING_EXIT_SECONDS = 0.5
-# The controller shows 300 bytes of the summary, which must include the location.
-MAX_ERROR_BYTES = 200
 
-
-def raised_by_sigterm_handler(error):
-    """torchrun sends SIGTERM to the other workers after one has failed."""
-    handler = getattr(signal.getsignal(signal.SIGTERM), "__code__", None)
-    return any(frame.f_code is handler for frame, _ in traceback.walk_tb(error.__traceback__))
-
-
-def is_peer_error(error):
-    return raised_by_sigterm_handler(error) or bool(re.search(PEER_ERROR_PATTERN, f"{type(error).__name__}: {error}"))
-
-
-def first_in_chain(error):
-    """Returns the exception that was raised first among those that Python prints together."""
-    seen = set()
-    while id(error) not in seen:
-        seen.add(id(error))
-        if error.__cause__ is not None:
-            error = error.__cause__
-        elif error.__context__ is not None and not error.__suppress_context__:
-            error = error.__context__
-    return error
-
-
-def summarize(error):
-    """Returns one line with the type and message of an exception, and the innermost line of the user's code."""
-    kind = type(error)
-    name = kind.__qualname__
-    if kind.__module__ not in ("builtins", "__main__"):
-        name = f"{kind.__module__}.{name}"
-    lines = str(error).strip().splitlines()
-    summary = shorten(f"{name}: {lines[0]}" if lines else name)
-    stack = list(traceback.walk_tb(error.__traceback__))
-    if not stack or isinstance(error, SyntaxError):  # The message of a syntax error has its location.
-        return summary
-    return f"{summary} at {locate(stack[::-1])}"
-
-
-def shorten(text):
-    """Cuts a long text after a word or a non-ASCII character, because the controller cannot recognize part of a token."""
-    data = text.encode(errors="replace")
-    if len(data) <= MAX_ERROR_BYTES:
-        return text
-    return re.sub(r"[!-~]*$", "", data[:MAX_ERROR_BYTES].decode(errors="ignore")) + "..."
+INTERPRETER_NOTE = (
+    f"The interpreter is {sys.executable}. If your image or launch script selects another one with PYTHON_EXEC, "
+    "the worker hook has overridden it: set TRAINJOB_WORKER_HOOK=Disabled in spec.trainer.env."
+)
 
 
 class Hook:
@@ -91,7 +45,19 @@ class Hook:
         finally:
             self.record_exception(error)
 
-    def record_exception(self, error):
+    def record_exit(self, call):
+        if isinstance(call.handled, Exception):  # Wrappers such as Hydra print the exception and exit.
+            self.record_exception(call.handled, call.stack)
+            return
+        if callable(signal.getsignal(signal.SIGTERM)):
+            return  # The script may be exiting because this or another process was asked to stop.
+
+        # The script may have printed the real error, so this goes to the log, where the controller prefers an earlier one.
+        with optional("the exit report"):
+            log(f"[rank{self.rank}] {summarize(SystemExit(call.code), call.stack)}")
+        self.output.leave()
+
+    def record_exception(self, error, callers=()):
         if os.getpid() != self.pid or self.exception_seen:
             return
         self.exception_seen = True
@@ -106,8 +72,12 @@ class Hook:
                 header["kind"] = PEER_ERROR
             elif is_peer_error(error):
                 error = first  # A collective in an except or finally block must not hide the cause.
+
             details = traceback.format_exception(type(error), error, error.__traceback__)
-            self.output.record(header, summarize(error), "".join(details))
+            if isinstance(error, ModuleNotFoundError):
+                log(INTERPRETER_NOTE)
+                details.append(INTERPRETER_NOTE)
+            self.output.record(header, summarize(error, callers), "".join(details))
 
     def exit(self):
         if os.getpid() != self.pid:
@@ -125,5 +95,11 @@ def install():
     sys.excepthook = hook.excepthook
     atexit.register(hook.exit)
     hook.watcher.start()
+
+    with optional("the exit report"):
+        watch_exits(hook.record_exit)
+    with optional("the stack of a native crash"):
+        if not faulthandler.is_enabled():
+            faulthandler.enable(all_threads=False)
     with optional("stack sampling"):
         start_hidden_thread(Server(hook.watcher).serve)

@@ -101,6 +101,8 @@ class TerminationLog:
         current = self._header()
         if not current and os.fstat(self.fd).st_size > 0:
             return
+        if current.get("kind") == header["kind"] == EXCEPTION:
+            self._mark_as_shared(summary)
         if current and not replaces(header, current):
             return
         if header["kind"] == PEER_ERROR and self._absent_siblings() > 0:
@@ -149,6 +151,13 @@ class TerminationLog:
         if not line.startswith(HEADER_PREFIX):
             return {}
         return json.loads(line[len(HEADER_PREFIX) :])
+
+    def _mark_as_shared(self, summary):
+        """If the current result has the same summary, notes that its rank was only the first to raise the exception."""
+        line = summary.encode(errors="replace")
+        header, current, details = os.pread(self.fd, os.fstat(self.fd).st_size, 0).split(b"\n", 2)
+        if current == line:
+            os.pwrite(self.fd, b"\n".join([header, line + b", also on other ranks", details]), 0)
 
     def _absent_siblings(self):
         """Returns the number of other workers in the pod that have not started, are exiting or have exited."""

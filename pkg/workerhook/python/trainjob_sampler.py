@@ -16,8 +16,8 @@ import sys
 import threading
 import time
 
-from trainjob_diagnosis import locate, main_stack
 from trainjob_output import optional
+from trainjob_stack import main_stack, user_line
 
 INTERVAL_SECONDS = 0.01
 MIN_TIMEOUT_SECONDS = 3
@@ -31,12 +31,11 @@ def socket_prefix():
 
 def describe_activity(stack):
     """Names the outermost PyTorch call in which a process can wait for the others."""
-    for frame, _ in reversed(stack):
-        code = frame.f_code
-        if code.co_filename.endswith("/distributed_c10d.py"):
-            return f"waiting in {code.co_name}"
-        if "/torch/" in code.co_filename and code.co_name in ("backward", "synchronize"):
-            return f"in {code.co_name}"
+    for frame in reversed(stack):
+        if frame.path.endswith("/distributed_c10d.py"):
+            return f"waiting in {frame.function}"
+        if "/torch/" in frame.path and frame.function in ("backward", "synchronize"):
+            return f"in {frame.function}"
     return ""
 
 
@@ -45,10 +44,10 @@ def take_sample(watcher):
         stack = main_stack()
     except KeyError:  # The interpreter is starting or exiting.
         return {}
-    frames = [f"{frame.f_code.co_filename}:{line} in {frame.f_code.co_name}" for frame, line in reversed(stack[:MAX_FRAMES])]
+    frames = [f"{frame.path}:{frame.line} in {frame.function}" for frame in reversed(stack[:MAX_FRAMES])]
     diagnosis = watcher.diagnosis  # It remains for a few seconds after training has continued.
     hang = diagnosis.message if diagnosis and watcher.paused else ""
-    return {"location": locate(stack), "activity": describe_activity(stack), "stack": frames, "hang": hang}
+    return {"location": user_line(stack), "activity": describe_activity(stack), "stack": frames, "hang": hang}
 
 
 def is_trusted(connection):

@@ -16,11 +16,12 @@ import os
 import signal
 import threading
 import time
-import traceback
 
 import trainjob_torch
-from trainjob_diagnosis import Diagnosis, Report, diagnose, is_communicating, locate, main_stack
+from trainjob_diagnosis import Diagnosis, Report, diagnose, stuck_at
+from trainjob_errors import summarize_pending_error
 from trainjob_output import HANG, NOT_WATCHED, WATCHED, log, optional
+from trainjob_stack import format_stack, is_communicating, locate, main_stack
 
 POLL_SECONDS = 1
 # A longer gap between two polls means that this process was not running, which does not count as waiting.
@@ -198,8 +199,7 @@ class Watcher:
         self.diagnosis = diagnosis
         self.record(diagnosis, final=diagnosis.stop)
         if diagnosis.rank == self.rank:
-            stack = traceback.StackSummary.extract(reversed(main_stack())).format()
-            log(f"the other processes are waiting for rank {self.rank}, which is at:\n{''.join(stack).rstrip()}")
+            log(f"the other processes are waiting for rank {self.rank}, which is at:\n{format_stack(main_stack())}")
 
     def suspect(self):
         """Returns the rank of the process that the current diagnosis names, or None."""
@@ -296,6 +296,7 @@ class Exchange:
             communicating=is_communicating(stack),
             location=locate(stack),
             idle_seconds=self.watcher.idle_seconds,
+            error=summarize_pending_error(stack),
         )
         self.store.append(f"{current}/reports", json.dumps(report) + "\n")
         self.round_expiry = time.monotonic() + self.watcher.round_seconds + REPORT_SECONDS
@@ -336,8 +337,7 @@ class Exchange:
         self.check_progress()
 
         rank, message = diagnose(reports.values(), watcher.world_size)
-        suspect = reports.get(rank)
-        location = suspect.location if suspect and not suspect.waiting else None
+        location = stuck_at(reports[rank]) if rank in reports else None
         diagnosis = Diagnosis(rank, self.pod_index_of(rank, reports), message, watcher.is_overdue(), location)
         self.store.set(f"{name}/diagnosis", json.dumps([diagnosis, shortest_idle]))
         self.store.delete_key(f"{name}/reports")

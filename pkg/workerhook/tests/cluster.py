@@ -112,6 +112,13 @@ class TrainingTestCase(unittest.TestCase):
         holder.bind(("127.0.0.1", 0))
         return holder.getsockname()[1]
 
+    def install_package(self, source):
+        """Installs a module named library, and returns the environment variables with which a script can import it."""
+        packages = self.directory / "site-packages"
+        packages.mkdir()
+        (packages / "library.py").write_text(textwrap.dedent(source))
+        return {"PYTHONPATH": str(packages)}
+
     def start_worker(self, script, **options):
         """Runs a script that needs no peers. Only long runs use torchrun for that, because it takes seconds to start."""
         command = TORCHRUN if os.environ.get("TRAINJOB_LONG") else [sys.executable, "-c", START_WORKER]

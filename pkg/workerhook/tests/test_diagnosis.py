@@ -10,7 +10,7 @@ from trainjob_diagnosis import Report, diagnose  # noqa: E402
 
 
 def report(rank, joined, waiting=None, communicating=False):
-    return Report(rank, 0, joined, waiting, communicating or bool(waiting), f"train.py:{rank} in step", idle_seconds=300)
+    return Report(rank, 0, joined, waiting, communicating or bool(waiting), f"train.py:{rank} in step", idle_seconds=300, error=None)
 
 
 def waiter(rank, group="world", number=5, name="all_reduce", **joined):
@@ -45,6 +45,19 @@ class DiagnoseTest(unittest.TestCase):
     def test_one_process_in_another_group(self):
         reports = [waiter(0, other=0), waiter(1, other=0), waiter(2, "other", 1, world=4)]
         self.check(reports, 3, None, "rank 2 called all_reduce at train.py:2 in step, but ranks 0 and 1")
+
+    def test_collective_in_a_finally_block(self):
+        failed = waiter(1, name="barrier")._replace(error="KeyError")
+        self.check([waiter(0), failed], 2, 1, "rank 1 is blocked at train.py:1 in step while handling KeyError")
+
+    def test_destroy_process_group_blocks_after_an_exception(self):
+        failed = report(1, {"world": 4}, communicating=True)._replace(error="KeyError")
+        self.check([waiter(0), failed], 2, 1, "while handling KeyError")
+
+    def test_waiter_in_an_except_block_is_not_a_suspect(self):
+        reports = [waiter(0)._replace(error="FileNotFoundError"), waiter(1)]
+        self.check([*reports, report(2, {"world": 4})], 3, 2, "has not joined")
+        self.check(reports, 3, 2, "did not respond")
 
     def test_network_failure(self):
         self.check([waiter(0), waiter(1)], 2, None, "no single process can be identified: all members")

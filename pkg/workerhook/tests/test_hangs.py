@@ -152,6 +152,25 @@ class HangTest(TrainingTestCase):
         self.expect_line(3, 1)
 
     @on_demand
+    def test_barrier_in_a_finally_block(self):
+        script = """
+            try:
+                assert rank != 1, "bad batch"
+                dist.all_reduce(tensor)
+            finally:
+                dist.barrier()
+            """
+        self.start(script, processes=1, deadline=DEADLINE)
+        error = f"AssertionError: bad batch at {self.line_of('bad batch')}"
+        self.expect_stop(1, 1, f"Hang at {self.line_of('barrier')} in <module> while handling {error}")
+
+    @on_demand
+    def test_installed_package(self):
+        env = self.install_package("import time\ndef load(): time.sleep(3600)")
+        self.start("import library\nif rank == 1: library.load()\ndist.all_reduce(tensor)", pods=1, deadline=DEADLINE, env=env)
+        self.expect_stop(1, 0, f"Hang at {self.line_of('load()')} in <module> > library.py:2 in load")
+
+    @on_demand
     def test_pipeline(self):
         self.start(
             """

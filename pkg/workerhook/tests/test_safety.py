@@ -128,6 +128,19 @@ class EnvironmentTest(TrainingTestCase):
         self.expect_failure()
         self.assertEqual((self.directory / "data").read_text(), "")
 
+    def expect_advice_on_python_exec(self, launch):
+        command = ["sh", "-c", "PYTHON_EXEC=${PYTHON_EXEC:-.venv/bin/python}; " + launch + ' "$0"; exit $?']
+        self.start("import only_in_venv", pods=1, processes=1, prologue="", command=command)
+        self.expect_failure()
+        message = self.pods[0].termination_log.read_text() or self.pods[0].log[-2048:]  # As the kubelet does.
+        self.assertRegex(message, "PYTHON_EXEC.*TRAINJOB_WORKER_HOOK=Disabled")
+
+    def test_launch_script_that_runs_python_exec(self):
+        self.expect_advice_on_python_exec("$PYTHON_EXEC")
+
+    def test_launch_script_that_runs_torchrun_with_python_exec(self):
+        self.expect_advice_on_python_exec("$PYTHON_EXEC -m torch.distributed.run")
+
     def test_other_callers_of_python_exec(self):
         env = {"PYTHON_EXEC": install_hook(self.directory, self.interpreter), "PATH": f"{os.path.dirname(sys.executable)}:{os.defpath}"}
         arguments = ["-c", "import sys; print(sys.argv[1:])", "a b"]

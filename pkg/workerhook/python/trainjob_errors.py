@@ -1,0 +1,91 @@
+"""Classifies and summarizes exceptions."""
+
+import re
+import signal
+import sys
+import threading
+import traceback
+
+from trainjob_output import optional
+from trainjob_stack import Frame, locate, to_frames
+
+# Matches an exception that only says that another process has gone away or did not respond in time.
+PEER_ERROR_PATTERN = (
+    r"Connection closed by peer|gloo.*(Connection reset by peer|Broken pipe|Timed out waiting|Application timeout)"
+    r"|ncclRemoteError|remote process exited|collective operation timeout|NCCL communicator was aborted|retrieving ncclUniqueId"
+    r"|^DistNetworkError|^DistStoreError|is killed by signal: Terminated"
+)
+# Matches the exception with which PyTorch passes on that of a data loader worker. The groups are the frames and the error of
+# the last traceback in its message.
+RERAISED_PATTERN = r"Caught \w+ .*\nOriginal [\s\S]*Traceback \(most recent call last\):\n((?: .*\n)+)(.+)"
+FRAME_PATTERN = r'File "(.+)", line (\d+), in (.+)'
+# The controller shows 300 bytes of the summary, which must include the user's line.
+MAX_ERROR_BYTES = 200
+
+
+def in_sigterm_handler(entries):
+    """Checks the result of traceback.walk_stack or walk_tb. torchrun sends SIGTERM to the other workers after one has failed."""
+    handler = getattr(signal.getsignal(signal.SIGTERM), "__code__", None)
+    return any(frame.f_code is handler for frame, _ in entries)
+
+
+def is_peer_error(error):
+    if in_sigterm_handler(traceback.walk_tb(error.__traceback__)):
+        return True
+    return bool(re.search(PEER_ERROR_PATTERN, f"{type(error).__name__}: {error}"))
+
+
+def first_in_chain(error):
+    """Returns the exception that was raised first among those that Python prints together."""
+    seen = set()
+    while id(error) not in seen:
+        seen.add(id(error))
+        if error.__cause__ is not None:
+            error = error.__cause__
+        elif error.__context__ is not None and not error.__suppress_context__:
+            error = error.__context__
+    return error
+
+
+def summarize(error, callers=()):
+    """Returns one line with the type, message and location of an exception. callers is the stack that has caught it."""
+    kind = type(error)
+    name = kind.__qualname__
+    if kind.__module__ not in ("builtins", "__main__"):
+        name = f"{kind.__module__}.{name}"
+
+    message = str(error).strip()
+    summary = f"{name}: {message.splitlines()[0]}" if message else name
+    frames = to_frames(traceback.walk_tb(error.__traceback__))
+
+    reraised = re.match(RERAISED_PATTERN, message)
+    if reraised:
+        frames += [Frame(path, int(line), function) for path, line, function in re.findall(FRAME_PATTERN, reraised[1])]
+        summary = reraised[2]
+
+    stack = [*reversed(frames), *callers]
+    if not stack or isinstance(error, SyntaxError):  # The message of a syntax error has its location.
+        return shorten(summary)
+    return f"{shorten(summary)} at {locate(stack)}"
+
+
+def shorten(text):
+    """Cuts a long text after a word or a non-ASCII character, because the controller cannot recognize part of a token."""
+    data = text.encode(errors="replace")
+    if len(data) <= MAX_ERROR_BYTES:
+        return text
+    return re.sub(r"[!-~]*$", "", data[:MAX_ERROR_BYTES].decode(errors="ignore")) + "..."
+
+
+def summarize_pending_error(stack):
+    """Summarizes the exception whose except or finally block the main thread is in. It returns None for none or a peer error."""
+    if not hasattr(sys, "_current_exceptions"):  # Before Python 3.10.
+        return None
+
+    with optional("the report of pending exceptions"):
+        error = sys._current_exceptions().get(threading.main_thread().ident)
+        if isinstance(error, tuple):  # Before Python 3.12.
+            error = error[1]
+        if isinstance(error, Exception) and not is_peer_error(error):
+            return summarize(error, stack)
+    return None

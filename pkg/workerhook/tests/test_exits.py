@@ -1,0 +1,105 @@
+from cluster import TrainingTestCase
+
+# Ends like Hydra's and loguru's decorators.
+WRAPPER = """
+    import sys
+    def run(main):
+        try:
+            main()
+        except Exception:
+            sys.exit(1)
+    def load():
+        raise ValueError("bad batch")
+"""
+
+
+class ExitTest(TrainingTestCase):
+    def start_with_wrapper(self, script):
+        self.start_worker(script, env=self.install_package(WRAPPER))
+
+    def expect_no_report(self):
+        self.assertNotIn("trainjob-hook", self.logs())
+        self.assertNotIn("Exception ignored", self.logs())
+
+    def test_exception_that_a_wrapper_catches(self):
+        self.start_with_wrapper("import library\ndef main(): library.load()\nlibrary.run(main)")
+        self.expect_failure()
+        self.expect_result(0, kind="Exception", rank=0, summary="ValueError: bad batch at train.py:2 in main > library.py:9 in load")
+
+    def test_peer_error_that_a_wrapper_catches(self):
+        self.start_with_wrapper("import library\ndef main(): raise RuntimeError('Connection closed by peer')\nlibrary.run(main)")
+        self.expect_failure()
+        self.expect_result(0, kind="PeerError")
+
+    def test_cleanup_that_blocks(self):
+        self.start_with_wrapper("import atexit, time, library\natexit.register(time.sleep, 3600)\nlibrary.run(library.load)")
+        self.wait_for("the result", lambda: "bad batch at train.py:3" in self.pods[0].termination_log.read_text())
+
+    def test_deliberate_exit(self):
+        self.start_worker("def check(): exit('loss is NaN')\ncheck()")
+        self.expect_failure()
+        self.assertIn("trainjob-hook: [rank0] SystemExit: loss is NaN at train.py:1 in check\n", self.pods[0].log)
+        self.assertIsNone(self.pods[0].result)
+
+    def test_exit_in_a_sigterm_handler(self):
+        script = """
+            import signal, sys
+            signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+            try:
+                open("checkpoint")
+            except OSError:
+                signal.raise_signal(signal.SIGTERM)
+            """
+        self.start_worker(script)
+        self.expect_failure()
+        self.expect_no_report()
+
+    def test_exit_after_a_sigterm_handler(self):
+        self.start_worker("import signal, sys\nsignal.signal(signal.SIGTERM, print)\nsignal.raise_signal(signal.SIGTERM)\nsys.exit(1)")
+        self.expect_failure()
+        self.expect_no_report()
+
+    def test_exits_that_do_not_fail_the_worker(self):
+        script = """
+            import _thread, os, sys, threading, library
+            _thread.start_new_thread(library.run, (library.load,))
+            threading.Thread(target=library.run, args=[library.load]).start()
+            if os.fork() == 0:
+                library.run(library.load)
+            os.wait()
+            for _ in range(2):
+                try:
+                    library.run(library.load)
+                except SystemExit as error:
+                    kept = error
+            try:
+                library.run(library.load)
+            except SystemExit:
+                sys.exit(0)
+            """
+        self.start_with_wrapper(script)
+        self.expect_success()
+        self.expect_no_report()
+
+    def test_exit_behaves_as_without_the_hook(self):
+        script = """
+            import gc, pickle, sys, weakref
+            gc.disable()
+            class Model:
+                stop = sys.exit
+            def main():
+                global reference
+                model = Model()
+                reference = weakref.ref(model)
+                model.stop(3)
+            try:
+                main()
+            except SystemExit as error:
+                assert type(error) is SystemExit and error.code == 3
+                assert b"trainjob_exit" not in pickle.dumps([error, sys.exit, exit])
+            assert reference() is None
+            assert pickle.loads(pickle.dumps(sys.exit)) is sys.exit
+            """
+        self.start_worker(script)
+        self.expect_success()
+        self.expect_no_report()
