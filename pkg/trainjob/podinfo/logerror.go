@@ -9,6 +9,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/textutil"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 var (
@@ -20,6 +21,8 @@ var (
 	signalRegexp = regexp.MustCompile(`(?m)^ +rank +: (\d+) .*\n.*\n.*\n +traceback : (Signal \d+ \(\w+\))`)
 	// rankPrefixRegexp matches the prefixes with which PyTorch and mpirun --tag-output identify a process.
 	rankPrefixRegexp = regexp.MustCompile(`\[rank(\d+)\]|Rank (\d+)\]|^\[\d+,(\d+)\]<std`)
+	// exitRegexp matches the line that the worker hook logs when a script calls sys.exit without handling an exception.
+	exitRegexp = regexp.MustCompile(`trainjob-hook: \[rank\d+\] (SystemExit\b.*)`)
 )
 
 // maxLinesAfterError is how many lines the other workers and the launcher are expected to print after a fatal error. The
@@ -58,12 +61,19 @@ func FindLogError(f *trainer.Failure, log string) *LogError {
 		if exception := trainjob.LastException(line); exception != "" && killed == nil {
 			text = exception
 		}
+
+		exit := firstSubmatch(exitRegexp, line)
+		if exit != "" && killed == nil {
+			text = exit
+		}
 		if text == "" {
 			continue
 		}
 
 		found = &LogError{failure: f, line: textutil.FirstLine(text), rank: parseRank(firstSubmatch(rankPrefixRegexp, line))}
-		if !peerErrorRegexp.MatchString(text) {
+
+		mayHaveEarlierCause := exit != "" || peerErrorRegexp.MatchString(text)
+		if !mayHaveEarlierCause {
 			break
 		}
 	}
@@ -100,9 +110,16 @@ func findKilledWorker(f *trainer.Failure, log string) *LogError {
 	for _, match := range slices.Backward(signalRegexp.FindAllStringSubmatch(log, -1)) {
 		// torchrun stops the other workers with SIGTERM, and kills them if they ignore it.
 		killedByTorchrun := strings.Contains(match[2], "SIGKILL") && strings.Contains(log, "forcefully exiting via")
-		if !killedByTorchrun && !strings.Contains(match[2], "SIGTERM") {
-			return &LogError{failure: f, line: textutil.FirstLine(match[2]), rank: parseRank(match[1])}
+		if killedByTorchrun || strings.Contains(match[2], "SIGTERM") {
+			continue
 		}
+
+		line := match[2]
+		if location := workerhook.CrashLocation(log, line); location != "" {
+			line += " at " + location
+		}
+
+		return &LogError{failure: f, line: textutil.FirstLine(line), rank: parseRank(match[1])}
 	}
 
 	return nil

@@ -17,9 +17,19 @@ func TestFindLogError(t *testing.T) {
 	stopped := entry(4, "Signal 15 (SIGTERM) received by PID 9")
 	aborted := entry(5, "Signal 6 (SIGABRT) received by PID 9") + stopped
 	killed := entry(5, "Signal 9 (SIGKILL) received by PID 9")
+	crashed := entry(5, "Signal 11 (SIGSEGV) received by PID 9")
 	const (
 		watchdog = "  what():  [PG ID 0 PG GUID 0(default_pg) Rank 7] Process group watchdog thread terminated with exception: "
 		sibling  = "[rank2]: RuntimeError: Connection closed by peer\n"
+		exit     = "trainjob-hook: [rank3] SystemExit: 2 at train.py:7 in main\n"
+		stack    = `Fatal Python error: Segmentation fault
+
+Stack (most recent call first):
+  File "/usr/lib/python3.12/ctypes/__init__.py", line 525 in string_at
+  File "/app/data.py", line 17 in decode
+  File "/app/train.py", line 9 in <module>
+
+`
 	)
 
 	for name, tc := range map[string]struct {
@@ -31,6 +41,30 @@ func TestFindLogError(t *testing.T) {
 		"CUDA error": {
 			earlier: "\r 42%|CUDA error: misaligned address\n" + sibling, message: aborted,
 			want: "Error: CUDA error: misaligned address (rank 5)",
+		},
+		"segmentation fault": {
+			earlier: stack + sibling, message: crashed,
+			want: "Error: Signal 11 (SIGSEGV) at data.py:17 in decode (rank 5)",
+		},
+		"crashes at different lines": {
+			earlier: stack + strings.Replace(stack, "17", "18", 1), message: crashed,
+			want: "Error: Signal 11 (SIGSEGV) (rank 5)",
+		},
+		"stack of another process": {
+			earlier: stack + exit, message: killed,
+			want: "Error: Signal 9 (SIGKILL) (rank 5)",
+		},
+		"deliberate exit": {
+			earlier: exit + sibling, message: stopped,
+			want: "Error: SystemExit: 2 at train.py:7 in main (rank 3)",
+		},
+		"exit after a printed exception": {
+			earlier: "KeyError: 1\n" + exit, message: stopped,
+			want: "Error: KeyError: 1 (pod p)",
+		},
+		"exit after a peer error": {
+			earlier: sibling + exit, message: stopped,
+			want: "PeerFailed: Lost contact with another process: RuntimeError: Connection closed by peer (rank 2)",
 		},
 		"hardware error": {
 			earlier: watchdog + "CUDA error: uncorrectable ECC error encountered\n", message: aborted,
