@@ -151,7 +151,8 @@ class Watcher:
         return counters
 
     def share_progress(self):
-        if math.isfinite(self.deadline):
+        starting = trainjob_torch.INIT in (self.counters or {})  # The store may not exist yet.
+        if math.isfinite(self.deadline) and not starting:
             self.unpublished_progress = True
             self.start_thread("the progress counter", self.publish)
 
