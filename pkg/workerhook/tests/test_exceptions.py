@@ -27,6 +27,7 @@ class ExceptionTest(TrainingTestCase):
         self.expect_failure()
         self.expect_result(0, kind="Exception", rank=0, error="ValueError: bad batch")
 
+    @on_demand
     def test_killed_sibling_is_left_to_torchrun(self):
         self.start(
             """

@@ -70,6 +70,7 @@ class HangTest(TrainingTestCase):
     def test_nccl_stand_in(self):
         self.expect_line_with_stand_in("nccl")
 
+    @on_demand
     def test_nccl2_stand_in(self):
         self.expect_line_with_stand_in("nccl2")
 

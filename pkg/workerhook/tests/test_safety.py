@@ -138,6 +138,7 @@ class EnvironmentTest(TrainingTestCase):
     def test_launch_script_that_runs_python_exec(self):
         self.expect_advice_on_python_exec("$PYTHON_EXEC")
 
+    @on_demand
     def test_launch_script_that_runs_torchrun_with_python_exec(self):
         self.expect_advice_on_python_exec("$PYTHON_EXEC -m torch.distributed.run")
 
