@@ -23,7 +23,11 @@ var (
 	lastProgramRegexp = regexp.MustCompile(`(?:^|&&|[;\n])\s*(?:exec +|\w+=\S* +)*([^\s;&]+)(?:[^;&\n]|>&)*[;\s]*$`)
 	// launcherRegexp matches a sign that a command starts distributed workers, or a script that might.
 	launcherRegexp = regexp.MustCompile(`torch\.distributed\.(run|launch|elastic)|torchrun|torchelastic|tune run|mpirun|mpiexec|` +
-		`accelerate\S* ?launch|deepspeed(\.launcher| +-| +\S+\.py)|\.sh\b`)
+		`accelerate\S* ?launch|(^|[^-])deepspeed(\.launcher| +-| +\S+\.py)|\.sh\b|\$\{?\w*LAUNCH`)
+	// substitutionRegexp matches a command substitution of several words, such as $(nvidia-smi -L | wc -l).
+	substitutionRegexp = regexp.MustCompile(`\$\([^() ]+ [^()]*\)`)
+	// echoRegexp matches a command that only prints a quoted message.
+	echoRegexp = regexp.MustCompile(`\becho +("[^"\n]*"|'[^'\n]*') *(;|&&|\n)`)
 	// accelerateModeRegexp matches the options with which accelerate can start its workers with torchrun.
 	accelerateModeRegexp = regexp.MustCompile(`--(multi.gpu|num.machines|config.file|use.(fsdp|deepspeed|megatron))|\$`)
 )
@@ -83,6 +87,9 @@ func inspectCommand(container *corev1.Container) command {
 
 // findTorchrun returns the only call of torchrun, or nil. Several calls are probably alternatives or separate steps.
 func findTorchrun(text string) *torchrunCall {
+	text = substitutionRegexp.ReplaceAllLiteralString(text, "$(...)")
+	text = echoRegexp.ReplaceAllLiteralString(text, " ")
+
 	var words []string
 	for line := range strings.Lines(text) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "#") {

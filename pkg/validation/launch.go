@@ -23,6 +23,8 @@ var (
 	// rankVariableRegexp captures an environment variable that other operators set for the launcher, if it has no default value.
 	rankVariableRegexp     = regexp.MustCompile(`^\$[({]?(RANK|NODE_RANK|WORLD_SIZE|MASTER_ADDR|MASTER_PORT)([)}]|:\$|:\d|$)`)
 	fixedMachineRankRegexp = regexp.MustCompile(`--machine.rank[= ]\d`)
+	// sourceRegexp matches a sign that a script sets environment variables that are not in the command line.
+	sourceRegexp = regexp.MustCompile(`(source|eval) |\s\. +[^\s&;|-]|\.sh`)
 )
 
 // launch describes how a TrainJob starts its training processes.
@@ -85,6 +87,10 @@ func checkArguments(l launch) string {
 		}
 	}
 
+	if slices.Contains(args, "&&") {
+		return `"&&" is passed as an argument, so the command after it does not start; put the whole command line in one list item after sh -c`
+	}
+
 	if l.torchrun != nil && pythonRegexp.MatchString(l.torchrun.script) && l.option("no-python") == "" {
 		return fmt.Sprintf("torchrun uses %q as the name of the script, so training cannot start; remove it", truncateValue(l.torchrun.script))
 	}
@@ -99,13 +105,13 @@ func checkVariables(l launch) string {
 	}
 
 	hasNoShell := torchrunRegexp.MatchString(l.container.Command[0])
-	hasHiddenEnv := len(l.container.EnvFrom) > 0 || l.mentions("source ", ". ", ".sh", "eval ")
+	hasHiddenEnv := len(l.container.EnvFrom) > 0 || sourceRegexp.MatchString(l.text)
 	for _, name := range slices.Sorted(maps.Keys(l.torchrun.options)) {
 		value := l.option(name)
 		option := truncateValue("--" + name + "=" + value)
 
 		match := rankVariableRegexp.FindStringSubmatch(value)
-		if match != nil && !hasHiddenEnv && !l.hasEnv(match[1]) && !l.mentions(match[1]+"=") {
+		if match != nil && !hasHiddenEnv && !l.hasEnv(match[1]) && !l.mentions(match[1]+"=", match[1]+":=") {
 			return fmt.Sprintf("%s is not set in the pods, so torchrun cannot start with %s; remove the option, "+
 				"because the controller configures torchrun", match[1], option)
 		}
