@@ -70,3 +70,33 @@ func TestDecideResume(t *testing.T) {
 		})
 	}
 }
+
+// Kueue removes its node selector when it preempts a TrainJob, which makes the template of the Job outdated.
+func TestDecidePreemption(t *testing.T) {
+	for name, tc := range map[string]struct {
+		child podinfo.Job
+		want  action
+	}{
+		"a Job without a result is recreated":             {want: actionRecreateJobs},
+		"a failing Job is kept":                           {child: podinfo.Job{FailedAt: builders.Epoch}, want: actionNone},
+		"a Job that has met its success criteria is kept": {child: podinfo.Job{SuccessCriteriaMet: true}, want: actionNone},
+	} {
+		t.Run(name, func(t *testing.T) {
+			rjob := builders.ReplicatedJob("node", trainer.StepTrainer)
+			rjob.Template.Spec.Template.Annotations = map[string]string{trainer.AnnotationTemplateGeneration: "2"}
+
+			job := builders.TrainJob("a", builders.Suspend(true))
+			js := builders.JobSet(job, builders.JobSetSuspended(true))
+			js.Annotations = map[string]string{trainer.AnnotationPatchesHash: render.PatchesHash(nil)}
+			js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{rjob}
+
+			child := tc.child
+			child.ReplicatedJob = rjob.Name
+			child.Suspended = true
+			child.TemplateGeneration = "1"
+
+			got, _ := decide(&observation{job: job, jobSet: js, children: podinfo.Children{Jobs: []*podinfo.Job{&child}}})
+			ct.Expect(t, "action", tc.want, got)
+		})
+	}
+}

@@ -94,6 +94,15 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		f.sync(getJobSet, "delete jobs", writeStatus)
 		f.sync(getJob, patchJobSet)
 	})
+
+	runWithFixture(t, "does not recreate a Job whose last rank has succeeded since it was cached", func(t *testing.T, f *fixture) {
+		f.setupSuspended(builders.TorchSpec())
+		f.Set(builders.Job(f.jobSet(), "node", withSucceededPods(1)))
+		f.editJob(builders.Suspend(false))
+
+		f.SetLive(builders.Job(f.jobSet(), "node", withSucceededPods(2)))
+		f.expectStaleSync(getJobSet, "delete jobs")
+	})
 }
 
 func TestSyncHandlerPatches(t *testing.T) {
