@@ -73,7 +73,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 	}
 
 	if err := c.writeStatus(ctx, o, next, observed); err != nil {
-		return 0, err
+		return requeueAfter, err // After a long backoff, statusRejected would be too old to postpone the progress deadline.
 	}
 	c.forgetFailedPods(o)
 

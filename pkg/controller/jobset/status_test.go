@@ -4,9 +4,11 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
@@ -61,4 +63,21 @@ func TestFinishedStatusWithStaleJobSet(t *testing.T) {
 			f.sync()
 		})
 	}
+}
+
+func TestFailedStatusWrite(t *testing.T) {
+	runWithFixture(t, "is retried by half of the progress deadline", func(t *testing.T, f *fixture) {
+		f.setupTraining(func(job *trainer.TrainJob) { job.Spec.ProgressDeadlineSeconds = new(int32(30)) })
+		f.c.progress = &ProgressServer{State: func() recovery.ProgressServerState {
+			return recovery.ProgressServerState{AvailableSince: builders.Epoch}
+		}}
+		f.editJob(func(job *trainer.TrainJob) {
+			job.Status.LastProgressTime = new(metav1.NewTime(f.Clock.Now()))
+			job.Status.Message = "Outdated"
+		})
+
+		f.Fail(writeStatus, ct.ErrUnavailable)
+		requeueAfter, _ := f.trySync(writeStatus)
+		ct.Expect(t, "requeue delay", 15*time.Second, requeueAfter)
+	})
 }
