@@ -128,6 +128,7 @@ func (a *attempt) diagnose(failures []*trainer.Failure) diagnosis {
 
 	sorted := slices.SortedStableFunc(slices.Values(failures), a.compareFailures)
 	latest := filter(sorted, func(f *trainer.Failure) bool { return f.Attempt == sorted[0].Attempt })
+	latest = a.withoutSurvivedErrors(latest)
 	events := filter(latest, isEvent)
 
 	cause := first(latest, func(f *trainer.Failure) bool { return isEvent(f) || !a.isExplained(f, events) })
@@ -139,6 +140,17 @@ func (a *attempt) diagnose(failures []*trainer.Failure) diagnosis {
 	}
 
 	return diagnosis{cause: cause, excused: first(latest, trainjob.IsOwnError)}
+}
+
+// withoutSurvivedErrors omits the errors that an elastic TrainJob had survived when index 0 had an own error. Their pods can
+// lack a replacement for hours.
+func (a *attempt) withoutSurvivedErrors(failures []*trainer.Failure) []*trainer.Failure {
+	fatal := first(filter(failures, a.isRendezvousHost), trainjob.IsOwnError)
+	if fatal == nil {
+		return failures
+	}
+
+	return filter(failures, func(f *trainer.Failure) bool { return isEvent(f) || !a.survivedError(f, fatal.Time.Time) })
 }
 
 // isExplained reports whether any of the events explains an error.

@@ -122,6 +122,22 @@ func TestOwnErrors(t *testing.T) {
 			opts: with(elastic, pod("p1", raised(100, 100)), recorded(100), pod("p0", evicted(900))),
 			want: "Restart Disruption/Evicted p0", excused: "p1",
 		},
+		"elastic: an exception that training survived does not hide the one that ends it": {
+			now: 900, opts: with(elastic, pod("p1", raised(100, 100)), recorded(100), pod("p0", raised(900, 900))), want: exception,
+		},
+		"elastic: a node fault that training survived does not hide an exception": {
+			now: 221, opts: with(elastic, pod("p1", failedWith(eccError, 100)), recorded(100), pod("p0", raised(221, 221))), want: exception,
+		},
+		"elastic: a recent node fault precedes an exception": {
+			now:  220,
+			opts: with(elastic, pod("p1", failedWith(eccError, 100)), recorded(100), pod("p0", raised(220, 220))),
+			want: "Restart NodeFault/GPUHardwareError p1",
+		},
+		"elastic: a node fault precedes a much later peer error": {
+			now:  900,
+			opts: with(elastic, pod("p1", failedWith(eccError, 100)), recorded(100), pod("p0", lostPeer(900))),
+			want: "Restart NodeFault/GPUHardwareError p1",
+		},
 	})
 }
 
