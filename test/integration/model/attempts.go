@@ -134,6 +134,7 @@ func (c *checker) checkAttemptStatus(h *history, after *trainer.TrainJob) {
 	c.count("attempt ended: " + string(failure.Category))
 	c.checkEnd(a, before)
 	c.checkCause(a, failure)
+	c.checkMisleadingCause(a, failure)
 	c.checkCounted(h, after)
 	c.checkRetry(a, after)
 	c.checkNodes(h, after)

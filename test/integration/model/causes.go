@@ -42,11 +42,33 @@ func (c *checker) checkCause(a *attempt, cause *trainer.Failure) {
 	}
 
 	isToBlame := func(err *podFault) bool {
+		peerWasMissing := a.followsRunning && cause.Reason == trainer.FailurePodNotStarted && slices.Contains(err.pendingPods, cause.Pod)
+		if peerWasMissing && !c.isOwnError(err) {
+			return false
+		}
+
 		return !err.replaced && !slices.ContainsFunc(a.faults, func(event *podFault) bool { return c.mayExplain(a, event, err) })
 	}
 	scaledDown := cause.Reason == trainer.FailureScaledDown && a.history.everScaled
 	if slices.ContainsFunc(codeErrors, isToBlame) && !blamesCode(cause) && !scaledDown {
 		c.addViolationf("a failure of the training code was not counted: %s", toJSON(cause))
+	}
+}
+
+// checkMisleadingCause checks that a healthy pod whose error looks like its own is the root cause only if nothing distinguishes
+// it from the pod that has crashed. Timestamps have a resolution of one second.
+func (c *checker) checkMisleadingCause(a *attempt, cause *trainer.Failure) {
+	if !blamesCode(cause) || !a.history.misleadingPods.Has(cause.Pod) {
+		return
+	}
+
+	c.count("misleading pod blamed")
+	for _, f := range a.faults {
+		current := !f.replaced && f.training == a.training
+		distinguishable := f.is(podOOMKilled) || f.at.Before(cause.Time.Time)
+		if f.is(crashes...) && current && distinguishable {
+			c.addViolationf("healthy pod %s is blamed for the crash of pod %s", cause.Pod, f.pod.Name)
+		}
 	}
 }
 

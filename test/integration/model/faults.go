@@ -47,6 +47,8 @@ type podFault struct {
 	seenAt time.Time
 	// replaced is true once a later pod with the same index has become ready. The fault then explains no further failures.
 	replaced bool
+	// pendingPods holds the names of the attempt's pods that had not started when the fault began.
+	pendingPods []string
 }
 
 func (f *podFault) is(kinds ...string) bool { return slices.Contains(kinds, f.kind) }
@@ -91,6 +93,12 @@ func (c *checker) onFault(fault *podFault) {
 	defer c.server.mu.Unlock()
 
 	a := fault.training.attempt
+	for _, pod := range c.listUnfinishedPods(a) {
+		if pod.Status.Phase == corev1.PodPending {
+			fault.pendingPods = append(fault.pendingPods, pod.Name)
+		}
+	}
+
 	a.faults = append(a.faults, fault)
 	a.history.faultyPods = append(a.history.faultyPods, fault.pod.Name)
 	c.lastFaultAt = fault.at

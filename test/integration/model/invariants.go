@@ -23,7 +23,8 @@ import (
 const (
 	// maxWrites is the maximum number of writes that the controller may make for one TrainJob, even if requests fail.
 	maxWrites = 150
-	// maxWritesPerAttempt is added to maxWrites for each restart of a broken program.
+	// maxWritesPerAttempt is added to maxWrites for each restart of a broken program, which can have twenty attempts.
+	// checkBoundedAttempts limits their number.
 	maxWritesPerAttempt = 15
 	// maxSyncDuration bounds how long an in-flight sync can keep writing after a change.
 	maxSyncDuration = 2 * time.Second
@@ -374,7 +375,7 @@ func (c *checker) checkJobSetChild(write change) {
 		}
 
 		return
-	case write.resource == services && write.verb == "update" && getEffectiveLimits(a.history.job).BackoffLimit != nil:
+	case write.resource == services && write.verb == "update" && a.number > 0:
 		c.count("Service updated")
 		return
 	}

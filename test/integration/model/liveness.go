@@ -89,10 +89,11 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	}
 
 	blockers := c.checkSnapshot(job, js)
-	conflicts := func(resource string) bool {
-		return c.server.objects[key{resource: resource, name: job.Name}] != nil && c.getChild(resource, job) == nil
+	conflicts := func(k key) bool {
+		return c.server.objects[k] != nil && getOwnerUID(c.server.objects[k]) != job.UID
 	}
-	if conflicts(jobSets) || conflicts(podGroups) {
+	supportingObjectConflicts := conflicts(key{resource: podGroups, name: job.Name}) || conflicts(caBundleKey(job.Name))
+	if supportingObjectConflicts || conflicts(key{resource: jobSets, name: job.Name}) {
 		blockers = append(blockers, trainer.ReasonJobSetConflict)
 	}
 
@@ -111,8 +112,8 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	case status.State != trainer.TrainJobPending || !slices.Contains(blockers, status.Reason):
 		c.addViolationf("TrainJob %s has no running JobSet and is %s/%s, want Pending with one of %v",
 			job.Name, status.State, status.Reason, blockers)
-	case conflicts(podGroups):
-		c.retrying.Insert(job.Name) // PodGroup creation is retried with backoff.
+	case supportingObjectConflicts:
+		c.retrying.Insert(job.Name, caBundleKey(job.Name).name) // Their creation is retried with backoff.
 	}
 }
 

@@ -25,6 +25,10 @@ func snapshotKey(jobName string) key {
 	return key{resource: configMaps, name: jobName + "-runtime-snapshot"}
 }
 
+func caBundleKey(jobName string) key {
+	return key{resource: configMaps, name: jobName + "-tls-config"}
+}
+
 func (s *server) trainJob(o *object) *trainer.TrainJob { return decode[trainer.TrainJob](s, o) }
 
 func (s *server) jobSet(o *object) *jobset.JobSet { return decode[jobset.JobSet](s, o) }

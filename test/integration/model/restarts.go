@@ -69,6 +69,9 @@ func (c *checker) checkBoundedAttempts(a *attempt, after *trainer.TrainJob) {
 		h.undisturbedAttempts = 0
 		return
 	}
+	if after.Status.LastFailure.Reason == trainer.FailurePodNotStarted && h.suspicions <= maxSuspicions {
+		return // checkCause has verified that the pod had not started.
+	}
 	h.undisturbedAttempts++
 
 	// Without the hook, the exception could be the consequence of the slow pod.

@@ -18,6 +18,7 @@ var (
 	waitingJob        = settings{restartedBy: actorController, replacesFailedPods: true}
 	waitingElasticJob = settings{restartedBy: actorController, replacesFailedPods: true, elastic: true}
 
+	running         = result{state: trainer.TrainJobRunning, reason: trainer.ReasonPodsReady}
 	restartedOnce   = result{state: trainer.TrainJobRunning, reason: trainer.ReasonPodsReady, restarts: 1}
 	completed       = result{state: trainer.TrainJobComplete, reason: "AllJobsCompleted"}
 	expired         = result{state: trainer.TrainJobFailed, reason: trainer.ReasonDeadlineExceeded}
@@ -260,5 +261,80 @@ func TestRecordAfterUnobservedJobSetRecreation(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		s.inject(s.pod(0), nodeShutDown)
+	})
+}
+
+// The pods must not trust a CA bundle that the TrainJob does not own.
+func TestOrphanedCABundle(t *testing.T) {
+	want := result{state: trainer.TrainJobPending, reason: trainer.ReasonJobSetConflict}
+
+	runScript(t, settings{reporting: true}, want, func(s *script) {
+		s.create(actorUser, caBundleKey(scriptedJob.name), &corev1.ConfigMap{})
+		s.startTrainJob(1)
+	})
+}
+
+// When status writes succeed again, the controller's retry can precede that of the progress server.
+func TestHealthyTrainingOutlastsRejectedWrites(t *testing.T) {
+	settings := settings{reporting: true, elastic: true}
+	settings.outage = outage{Kind: outageRejected, Start: 20 * time.Second, End: 95 * time.Second}
+
+	runScript(t, settings, running, func(s *script) {
+		s.startTrainJob(1)
+		reporter := s.pod(0).newReporter()
+		s.wg.Go(func() {
+			for sleep(s.ctx, reportInterval) {
+				reporter.report(s.ctx)
+			}
+		})
+
+		// The scale-up changes the status, so the controller retries with backoff until the outage ends.
+		time.Sleep(20 * time.Second)
+		s.patch(actorUser, scriptedJob, `{"spec":{"trainer":{"numNodes":2}}}`)
+	})
+}
+
+// Without the hook, the error can be the consequence of the peer that has not started.
+func TestCrashBeforePeerStarts(t *testing.T) {
+	for name, test := range map[string]struct {
+		workerHook bool
+		want       result
+	}{
+		"an exception from the worker hook is counted": {
+			workerHook: true,
+			want:       result{state: trainer.TrainJobFailed, reason: trainer.FailureError, restarts: 1, counted: 1},
+		},
+		"any other error is not": {
+			want: result{state: trainer.TrainJobRunning, reason: trainer.ReasonPodsReady, restarts: 2},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, settings{restartedBy: actorController, workerHook: test.workerHook}, test.want, func(s *script) {
+				s.startTrainJob(2)
+				peer := s.pod(1)
+				s.inject(s.pod(0), nodeShutDown)
+				s.exit(peer, 143)
+				time.Sleep(longestRestart)
+
+				peer = s.pod(1)
+				peer.updateStatus(func(pod *corev1.Pod) { pod.Status = corev1.PodStatus{Phase: corev1.PodPending} })
+				s.inject(s.pod(0), podCrashed)
+				s.exit(peer, 143)
+			})
+		})
+	}
+}
+
+// The runtime's backoffLimit applies to the JobSet and its Service before any status records it.
+func TestPredecessorLostBeforeFirstStatus(t *testing.T) {
+	settings := settings{outage: outage{Kind: outageRejected, Start: reactionTime + time.Second, End: 2 * time.Minute}}
+
+	runScript(t, settings, running, func(s *script) {
+		s.startTrainJob(1)
+		s.loseNode(s.pod(0))
+		s.delete(actorUser, scriptedJob, deleteBackground)
+
+		s.patch(actorAdmin, runtimeKey, `{"spec":{"runPolicy":{"backoffLimit":1}}}`)
+		s.startTrainJob(1)
 	})
 }

@@ -108,6 +108,9 @@ func (s *script) startTrainJob(nodes int32) {
 	if s.restartedBy == actorController {
 		job.Spec.BackoffLimit = new(int32(0))
 	}
+	if s.reporting {
+		job.Spec.ProgressDeadlineSeconds = new(int32(minProgressDeadlineSeconds))
+	}
 
 	s.create(actorUser, scriptedJob, job)
 	s.settle()

@@ -126,7 +126,9 @@ func (s *simulation) startActors(ctx context.Context, random *rand.Rand, actors 
 	}
 }
 
-// checkSteadyState waits for the cluster to recover from the faults, and checks the liveness invariants.
+// checkSteadyState waits for the cluster to recover from the faults, and checks the liveness invariants. A broken program
+// and a slow pod have a fault in every attempt, so the wait starts at the last fault. An endless loop of attempts violates
+// checkBoundedAttempts or maxWrites instead.
 func (s *simulation) checkSteadyState() {
 	period := recoveryPeriod
 	if s.reporting {

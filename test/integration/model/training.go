@@ -232,7 +232,8 @@ func (c *checker) checkStalled(a *attempt, job *trainer.TrainJob) {
 	c.count("stopped: " + a.faults[i].kind)
 }
 
-// checkNoFalsePositive checks that a status update does not report a failure for a healthy TrainJob or pod.
+// checkNoFalsePositive checks that a status update does not report a failure for a healthy TrainJob or pod. A misleading
+// pod can be the only one that shows a failure so far, so checkMisleadingCause checks it when the attempt ends.
 func (c *checker) checkNoFalsePositive(h *history, job *trainer.TrainJob) {
 	switch f := job.Status.LastFailure; {
 	case f == nil:

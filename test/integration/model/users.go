@@ -21,6 +21,8 @@ const (
 	maxNodes = 3
 	// maxBackoffLimit is the maximum backoffLimit of a TrainJob.
 	maxBackoffLimit = 3
+	// minProgressDeadlineSeconds is the API's minimum. Half of it exceeds the longest delay before a report is written again.
+	minProgressDeadlineSeconds = 30
 	// labelRevision is a pod template label that identifies each version of the runtime.
 	labelRevision = "revision"
 
@@ -160,7 +162,7 @@ func (s *simulation) createTrainJob(random *rand.Rand, name string) {
 		job.Spec.ActiveDeadlineSeconds = new(20 - int64(s.elapsed()/time.Second)%20)
 	}
 	if s.reporting {
-		job.Spec.ProgressDeadlineSeconds = new(10 + random.Int32N(10))
+		job.Spec.ProgressDeadlineSeconds = new(minProgressDeadlineSeconds + random.Int32N(10))
 	}
 	if oneIn(random, 15) {
 		job.Spec.ManagedBy = new(trainer.ManagedByMultiKueue)
