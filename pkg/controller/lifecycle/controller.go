@@ -121,9 +121,8 @@ func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children 
 	}
 	observed.JobSet = js
 	observed.Pods, _ = podinfo.Summarize(job, js, children, now)
-	observed.Decision = recovery.Decide(recovery.Input{Job: job, JobSet: js, Children: children, Now: now})
 
-	// If this is the first status, it must record the runtime's default TTL.
+	// If this is the first status, the runtime's default TTL and backoffLimit have not been recorded yet.
 	snapshot := c.Informers.Snapshot(job)
 	isFirst := job.Status.RuntimeSnapshot == nil && !trainjob.HasForeignStatus(job)
 	if isFirst && snapshot != nil {
@@ -132,6 +131,10 @@ func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children 
 			observed.RunPolicy = runtime.Spec.RunPolicy
 		}
 	}
+
+	defaulted := trainjob.WithRunPolicy(job, observed.RunPolicy)
+	observed.Decision = recovery.Decide(recovery.Input{Job: defaulted, JobSet: js, Children: children, Now: now})
+
 	return observed
 }
 

@@ -338,3 +338,15 @@ func TestPredecessorLostBeforeFirstStatus(t *testing.T) {
 		s.startTrainJob(1)
 	})
 }
+
+// The runtime's backoffLimit would have restarted the TrainJob, so it is the deadline that fails it.
+func TestDeadlineAfterFailureBeforeFirstStatus(t *testing.T) {
+	runScript(t, settings{statusOutage: true}, expired, func(s *script) {
+		s.patch(actorAdmin, runtimeKey, `{"spec":{"runPolicy":{"backoffLimit":1}}}`)
+		s.settle()
+
+		s.deadlineSeconds = new(int64(20))
+		s.startTrainJob(1)
+		s.inject(s.pod(0), gpuFailed)
+	})
+}
