@@ -173,6 +173,10 @@ func TestSuspectedDisruptions(t *testing.T) {
 	}
 	minNodes := func(n int32) option { return status(func(s *trainer.TrainJobStatus) { s.Elastic.MinNodes = n }) }
 	earlier := func(n int32) option { return history(trainer.RecoveryStatus{SuspectedDisruptions: n}) }
+	runningAtOnce := func(w *world) {
+		w.job.Status.FirstRunningTime = new(w.jobSet.CreationTimestamp)
+		w.job.Status.Training = &trainer.TrainingStatus{Attempt: 2, ReadyTime: w.jobSet.CreationTimestamp}
+	}
 	runCases(t, map[string]testCase{
 		"the rendezvous times out while a pod waits for a node": {
 			now: 905, opts: waitedInVain(secondAttempt, pod("p0", timeout)), want: suspected,
@@ -186,6 +190,9 @@ func TestSuspectedDisruptions(t *testing.T) {
 		},
 		"no attempt has been Running": {
 			now: 905, opts: waitedInVain(secondAttempt, neverReady, pod("p0", timeout)), want: "Restart Error/PeerFailed p0 counted",
+		},
+		"only this attempt has been Running, since the second of its creation": {
+			now: 905, opts: waitedInVain(secondAttempt, runningAtOnce, pod("p0", timeout)), want: "Restart Error/PeerFailed p0 counted",
 		},
 		"an exception": {now: 905, opts: waitedInVain(secondAttempt, pod("p0", raised(900, 900))), want: "Restart Error/Error p0 counted"},
 		"a node fault": {

@@ -219,8 +219,7 @@ func (a *attempt) attribute(reporter *podinfo.Pod, pods podsByIndex) *trainer.Fa
 // podsNotStarted returns a suspected disruption for each of the given pods that training was still waiting for. This requires
 // that an earlier attempt was Running, which shows that the cluster has changed, rather than that the pods can never start.
 func (a *attempt) podsNotStarted(pods []*podinfo.Pod) []*trainer.Failure {
-	firstRunning := a.status.FirstRunningTime
-	if a.number == 1 || firstRunning == nil || firstRunning.After(a.JobSet.CreationTimestamp.Time) {
+	if !a.earlierAttemptWasRunning() {
 		return nil
 	}
 
@@ -254,6 +253,16 @@ func (a *attempt) podsNotStarted(pods []*podinfo.Pod) []*trainer.Failure {
 	}
 
 	return failures
+}
+
+func (a *attempt) earlierAttemptWasRunning() bool {
+	firstRunning := a.status.FirstRunningTime
+	if a.number == 1 || firstRunning == nil || firstRunning.After(a.JobSet.CreationTimestamp.Time) {
+		return false
+	}
+
+	// This attempt may have become Running in the second in which it was created.
+	return a.status.Training == nil || firstRunning.Before(&a.status.Training.ReadyTime)
 }
 
 // hadNoNodeAt reports whether a pod got its node only after a failure, which may be nil. In a full cluster, a waiting pod takes
