@@ -129,13 +129,26 @@ func (p pair) rootCauses() []*event {
 		return second // It explains every error, even an earlier one.
 	case p.second.isDisruption() && p.first.isOwnError():
 		return first
+	case p.second == deleted:
+		return both // If the Job fails within seconds, it may have deleted the pod because of the error.
 	case p.second.isDisruption():
 		return second
 	case slices.Contains(both, peerFailed):
 		return slices.DeleteFunc(both, func(e *event) bool { return e == peerFailed })
-	case p.secondPodIsStopping():
+	case p.secondPodIsStopping() && p.firstErrorPrecedes():
 		return first // The attempt had already failed.
 	default:
 		return both
 	}
+}
+
+// firstErrorPrecedes reports whether the documented order of root causes puts the first of two errors first. Otherwise, the
+// second can be the cause, because within clockError of its pod's deletion it may have happened first and been reported late.
+func (p pair) firstErrorPrecedes() bool {
+	priority := map[*event]int{gpuFailed: 2, oomKilled: 1}
+	if priority[p.first] == priority[p.second] {
+		return p.timing == inOrder
+	}
+
+	return priority[p.first] > priority[p.second]
 }
