@@ -113,11 +113,13 @@ func (c *Controller) deleteEndedJobSet(ctx context.Context, js *jobset.JobSet) e
 }
 
 // deleteJobs deletes Jobs without waiting for their pods. This also ends a foreground deletion that is in progress. It
-// returns a Stale error if a Job has changed, because that Job may have a result by now.
+// returns a Stale error if any other Job has changed, because that Job may have a result by now.
 func (c *Controller) deleteJobs(ctx context.Context, jobs []*podinfo.Job) error {
 	for _, job := range jobs {
 		options := backgroundDeletion(job.UID)
-		options.Preconditions.ResourceVersion = new(job.ResourceVersion)
+		if job.DeletionTimestamp.IsZero() {
+			options.Preconditions.ResourceVersion = new(job.ResourceVersion)
+		}
 
 		err := c.KubeClient.BatchV1().Jobs(job.Namespace).Delete(ctx, job.Name, options)
 		if err != nil && !apierrors.IsNotFound(err) {
