@@ -117,6 +117,7 @@ func (c *Controller) deleteEndedJobSet(ctx context.Context, js *jobset.JobSet) e
 func (c *Controller) deleteJobs(ctx context.Context, jobs []*podinfo.Job) error {
 	for _, job := range jobs {
 		options := backgroundDeletion(job.UID)
+		// The API server never ends a foreground deletion if the request has a resourceVersion precondition.
 		if job.DeletionTimestamp.IsZero() {
 			options.Preconditions.ResourceVersion = new(job.ResourceVersion)
 		}
