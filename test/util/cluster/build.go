@@ -157,6 +157,10 @@ func (b builder) compile(ctx context.Context, t target, moduleDir string, flags 
 	for _, pattern := range noInlinePackages[t.module] {
 		args = append(args, "-gcflags="+pattern+"=-l")
 	}
+	if t.binary == string(Kueue) {
+		// Only an alpha feature uses this library, which would compile a second version of kube-scheduler.
+		args = append(args, "-tags=exclude_scheduler_library")
+	}
 	args = append(args, "-ldflags", b.overrides.ldflags(), "-o", partial, t.pkg)
 	if _, err := goCommand(ctx, moduleDir, args...); err != nil {
 		return fmt.Errorf("failed to build %s: %w", t.binary, err)
