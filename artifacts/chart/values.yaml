@@ -171,6 +171,8 @@ runtimes:
   # -- Runtimes to install, such as `[torch-distributed, plain]`.
   # @default -- all runtimes
   names: []
+  # -- Make the runtimes, except `flux-distributed`, meet the `restricted` Pod Security Standard.
+  restricted: false
   # -- Preflight image for the runtimes that use it, including the tag or digest.
   # @default -- `preflight` in the controller's registry, with the controller's tag
   preflightImage: ""

@@ -88,6 +88,10 @@ images: [{name: trainjob-controller, newName: example.com/ml/controller}, {name:
 			kustomization: "resources: [../deploy/overlays/no-webhook, ../runtimes]\nimages: [{name: preflight, newName: example.com/checks, newTag: v7}]",
 			values:        overlayValues["no-webhook"] + "runtimes: {enabled: true, preflightImage: 'example.com/checks:v7'}",
 		},
+		"restricted runtimes": {
+			kustomization: "resources: [../deploy/overlays/no-webhook, ../runtimes]\ncomponents: [../runtimes/components/restricted]",
+			values:        overlayValues["no-webhook"] + "runtimes: {enabled: true, restricted: true}",
+		},
 		"progress server with cert-manager": {
 			kustomization: "resources: [../deploy/overlays/cert-manager]\ncomponents: [../deploy/components/progress]",
 			values:        overlayValues["cert-manager"] + componentValues["progress"],

@@ -3,8 +3,6 @@
 package e2e
 
 import (
-	"archive/zip"
-	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
@@ -16,7 +14,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/fstest"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -166,17 +163,7 @@ func (s *scenario) createHostClaim(claim, path string) {
 
 // testRunRestricted installs a package as a user who has neither a name nor a home, on a read-only root file system.
 func testRunRestricted(t *testing.T) {
-	p := newLocalProject(t, "torch-distributed", func(s *scenario, spec *trainer.TrainingRuntimeSpec) {
-		pod := firstPod(spec)
-		for i, volume := range pod.Volumes {
-			if volume.HostPath != nil {
-				s.createHostClaim(volume.Name, volume.HostPath.Path)
-				pod.Volumes[i].HostPath = nil
-				pod.Volumes[i].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: volume.Name}
-			}
-		}
-	})
-	env.Kubectl(t, "label", "namespace", p.namespace, "pod-security.kubernetes.io/enforce=restricted")
+	p := newLocalProject(t, "torch-distributed", (*scenario).enforceRestricted)
 
 	results := filepath.Join(p.dir(), "results")
 	harness.Must(t, os.Mkdir(results, 0o777))
@@ -184,18 +171,9 @@ func testRunRestricted(t *testing.T) {
 	p.createHostClaim("results", results)
 	env.Kubectl(t, "-n", p.namespace, "create", "secret", "generic", "hub", "--from-literal=token=abc")
 
-	var wheel bytes.Buffer
-	archive := zip.NewWriter(&wheel)
-	harness.Must(t, archive.AddFS(fstest.MapFS{
-		"extra.py":                   {Data: []byte("import os\nwith open('out/token', 'w') as file: file.write(os.environ['TOKEN'])")},
-		"extra-1.dist-info/METADATA": {Data: []byte("Metadata-Version: 2.1\nName: extra\nVersion: 1\nRequires-Dist: torch\n")},
-		"extra-1.dist-info/WHEEL":    {Data: []byte("Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")},
-		"extra-1.dist-info/RECORD":   {},
-	}))
-	harness.Must(t, archive.Close())
-	p.write("extra-1-py3-none-any.whl", wheel.String())
+	p.write(wheelName, buildWheel(t, "import os\nwith open('out/token', 'w') as file: file.write(os.environ['TOKEN'])"))
 	p.write("out/local.pt", "")
-	p.write("requirements.txt", "--no-index\n./extra-1-py3-none-any.whl\n")
+	p.write("requirements.txt", "--no-index\n./"+wheelName)
 	p.edit("train.py", "import json", "import extra, json")
 	p.write("job.yaml", `
 apiVersion: trainer.kubeflow.org/v1alpha1

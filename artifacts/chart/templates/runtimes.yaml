@@ -17,6 +17,9 @@ Under helm template, lookup returns nothing and the runtimes are regular resourc
 {{- $preflight := .Values.runtimes.preflightImage | default (include "trainjob-controller.image" (dict "root" . "image" dict "name" "preflight")) }}
 {{- range $path := include "trainjob-controller.runtimes" . | fromYaml }}
 {{- $runtime := regexReplaceAll `image: preflight:\S+` ($.Files.Get $path) (printf "image: %q" $preflight) | fromYaml }}
+{{- if and $.Values.runtimes.restricted (not $runtime.spec.mlPolicy.flux) }}
+  {{- include "trainjob-controller.restrictRuntime" $runtime }}
+{{- end }}
 ---
 {{ include "trainjob-controller.manifest" (dict "root" $ "object" $runtime "annotations" $annotations) }}
 {{- end }}

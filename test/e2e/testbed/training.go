@@ -68,6 +68,11 @@ func ExampleWithRuntime(name, runtime string) (*trainer.TrainJob, trainer.Traini
 	return adaptForTestbed(mustLoad[trainer.TrainJob]("examples", name), Runtime(runtime))
 }
 
+// ExampleWithSpec is like Example, but uses the given runtime.
+func ExampleWithSpec(name string, spec trainer.TrainingRuntimeSpec) (*trainer.TrainJob, trainer.TrainingRuntimeSpec) {
+	return adaptForTestbed(mustLoad[trainer.TrainJob]("examples", name), spec)
+}
+
 func adaptForTestbed(job *trainer.TrainJob, spec trainer.TrainingRuntimeSpec) (*trainer.TrainJob, trainer.TrainingRuntimeSpec) {
 	conda := filepath.Join(os.Getenv(FrameworksEnv), "torch")
 	if spec.MLPolicy.JAX != nil {
