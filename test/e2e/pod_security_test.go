@@ -108,6 +108,11 @@ func testRestrictedAdmission(s *scenario, runtimes map[string]trainer.TrainingRu
 func testRestrictedTorch(s *scenario, runtimes map[string]trainer.TrainingRuntimeSpec) {
 	skipWithoutFrameworks(s.t)
 	job, spec := testbed.ExampleWithSpec("torch", runtimes[preflightRuntime])
+
+	// The testbed mounts PyTorch at its path on the host, which can be under /root. Only root can enter that directory of the image.
+	pod := firstPod(&spec)
+	pod.Volumes = append(pod.Volumes, corev1.Volume{Name: "root", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}})
+	pod.Containers[0].VolumeMounts = append(pod.Containers[0].VolumeMounts, corev1.VolumeMount{Name: "root", MountPath: "/root"})
 	s.createRestrictedRuntime(spec)
 
 	wheel := buildWheel(s.t, "import getpass, os; print('imported by', getpass.getuser(), os.getuid())")
