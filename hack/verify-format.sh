@@ -13,9 +13,9 @@ unformatted=$(git ls-files -z --cached --others --exclude-standard -- '*.go' |
   while IFS= read -r -d '' file; do if [[ -e $file ]]; then printf '%s\0' "$file"; fi; done | xargs -0r gofmt -l)
 if [[ -n $unformatted ]]; then report "these files need gofmt -w:" "$unformatted"; fi
 
-# Look for home and workspace directories. /home/mpiuser is a directory in the MPI runtime images.
+# Look for home and workspace directories. /home/mpiuser and /home/trainer are directories in the runtimes' containers.
 paths=$(git grep -nIE --untracked '(^|[^[:alnum:]_./-])/(home|Users|work|root/go)/[[:alnum:]]' -- ':!hack/verify-format.sh' ':!*.sum' |
-  grep -v '/home/mpiuser' || true)
+  grep -vE '/home/(mpiuser|trainer)' || true)
 if [[ -n $paths ]]; then report "found machine-specific paths:" "$paths"; fi
 
 if [[ $failed -ne 0 ]]; then exit 1; fi
