@@ -47,6 +47,7 @@ var yamlChecksByPage = map[string][]func(t *testing.T, block string){
 		expectKustomizationApplies("resources: [trainjob-controller/artifacts/history]\n", "--log-lines"),
 	},
 	"admin/platforms.md":      {expectAcceptedWithBase(trainJobs, baseJob)},
+	"admin/pod-security.md":   {expectKustomizationApplies("", "trainer-home")},
 	"admin/webhook.md":        {expectWebhooksAnnotated},
 	"admin/preflight.md":      {expectKustomizationApplies("", "REGISTRY/preflight:")},
 	"admin/scheduling.md":     slices.Repeat([]func(*testing.T, string){expectAcceptedWithBase(clusterRuntimes, baseRuntime)}, 3),
