@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -264,6 +265,7 @@ func TestHealthyTrainJobInHistory(t *testing.T) {
 		}
 	}
 
+	time.Sleep(time.Second) // Timestamps have a resolution of one second, and the timeline omits empty spans.
 	runPlugin(t, namespace, "suspend", job.Name)
 	server.waitForRecord(t, viewer, namespace, job.Name, func(r *history.Record) string {
 		now := metav1.Now().Time

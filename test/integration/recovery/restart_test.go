@@ -23,18 +23,29 @@ import (
 // Evictions are not counted, but a loop of them slows down.
 func TestRepeatedEvictions(t *testing.T) {
 	t.Parallel()
-	const evictions = 3
 	f := newFixture(t, bundledRuntime(t, torchRuntime), withBackoffLimit(0))
-	for attempt := int32(1); attempt <= evictions; attempt++ {
-		_, pods := f.waitForAttempt(attempt)
+
+	var evictions, shortAttempts int32
+	for shortAttempts < 3 {
+		attempt := evictions + 1
+		running, pods := f.waitForAttempt(attempt)
 		victim := pods[attempt%numRanks]
 		want := corev1.EnvVar{Name: trainer.EnvAttempt, Value: strconv.Itoa(int(attempt))}
 		if attemptLabel(victim) != int(attempt) || !slices.Contains(victim.Spec.Containers[0].Env, want) {
 			t.Errorf("got labels %v and environment %v, want attempt %d in both", victim.Labels, victim.Spec.Containers[0].Env, attempt)
 		}
+
 		f.evict(victim, exit{code: 143})
-		if attempt > 1 {
-			f.waitForBackoff(attempt)
+		evictions++
+		restarted := f.waitForFirst("a restart", func(s *trainer.TrainJobStatus) bool { return s.Restarts == evictions })
+		if ran := restarted.LastFailure.Time.Sub(running.Training.ReadyTime.Time); ran >= time.Minute {
+			t.Logf("Attempt %d ran for %v before the test evicted it, so it is not part of the loop", attempt, ran)
+			continue
+		}
+
+		shortAttempts++
+		if shortAttempts > 1 {
+			f.waitForBackoff(evictions, shortAttempts)
 		}
 	}
 
@@ -145,7 +156,8 @@ func (f fixture) crashAttempt(number int32) *corev1.Pod {
 }
 
 // waitForBackoff waits until the given number of restarts has been decided, and returns the time of the next attempt.
-func (f fixture) waitForBackoff(restarts int32) time.Time {
+// It checks that the backoff is the one for the given number of short attempts.
+func (f fixture) waitForBackoff(restarts, shortAttempts int32) time.Time {
 	f.t.Helper()
 	status := f.waitForFirst("a backoff", func(s *trainer.TrainJobStatus) bool { return s.Restarts == restarts })
 	next := recoveryStatus(status).NextAttemptTime
@@ -154,7 +166,7 @@ func (f fixture) waitForBackoff(restarts int32) time.Time {
 			status.State, status.Reason, next, status.Conditions)
 	}
 	// The backoff starts with the decision to restart, which waits for the JobSet and can be long after the failure.
-	backoff := 10 * time.Second << (restarts - 2)
+	backoff := 10 * time.Second << (shortAttempts - 2)
 	if start := next.Add(-backoff); start.Before(status.LastTransitionTime.Time) || start.After(time.Now()) {
 		f.t.Errorf("got next attempt time %v, want %v after a time between %v and now", next, backoff, status.LastTransitionTime)
 	}
@@ -167,7 +179,7 @@ func TestBackoff(t *testing.T) {
 	f.crashAttempt(1)
 	for attempt := int32(2); attempt <= 3; attempt++ {
 		crashed := f.crashAttempt(attempt)
-		next := f.waitForBackoff(attempt)
+		next := f.waitForBackoff(attempt, attempt)
 		f.waitForDeleted(crashed)
 		if early := time.Until(next); early > 0 {
 			t.Errorf("the failed pod was deleted %v before the end of the backoff", early)

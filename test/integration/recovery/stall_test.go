@@ -133,7 +133,11 @@ func stallUntilDeadline(
 	if stalled := time.Since(since); stalled < deadline {
 		t.Errorf("the attempt ended after %v, want at least %v", stalled, deadline)
 	}
+
+	// The next attempt reports no progress either, and must not stall while the test waits for Events.
+	env.SetProgressDeadline(t, f.namespace, jobName, harness.OneDay)
 	f.waitForWarning(controller.EventStalled, cause)
+
 	return f, since, pod, cause
 }
 

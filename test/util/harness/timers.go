@@ -21,6 +21,12 @@ func (e *Env) SetDeadline(t *testing.T, namespace, name string, seconds int64) {
 	e.setLimit(t, namespace, name, "activeDeadlineSeconds", seconds)
 }
 
+// SetProgressDeadline changes the progress deadline that the controller has recorded in status.lifecycle.
+func (e *Env) SetProgressDeadline(t *testing.T, namespace, name string, seconds int64) {
+	t.Helper()
+	e.setLimit(t, namespace, name, "progressDeadlineSeconds", seconds)
+}
+
 // ExpireDeadline makes a deadline that counts from the TrainJob's creation expire within two seconds. It returns that time.
 func (e *Env) ExpireDeadline(t *testing.T, namespace, name string) time.Time {
 	t.Helper()
