@@ -25,10 +25,8 @@ LDFLAGS := -s -w -X $(VERSION_PACKAGE).gitVersion=$(VERSION) -X $(VERSION_PACKAG
 # Unlike images and releases, this build omits -trimpath, so that it shares its cache with the demo and the tests.
 GO_BUILD := CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/
 
-# Tool versions.
+# Tool versions. The others are in hack/tool.sh.
 CYCLONEDX := github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
-GOLANGCI_LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 KREW := sigs.k8s.io/krew/cmd/validate-krew-manifest@v0.4.3
 
@@ -90,9 +88,9 @@ verify: ## Verify generated files, the architecture and formatting.
 	hack/verify-pytorch-version.sh
 
 .PHONY: lint
-lint: ## Run golangci-lint, actionlint and Ruff. The first run installs them, which takes a few minutes.
-	CGO_ENABLED=0 go run $(GOLANGCI_LINT) run ./...
-	CGO_ENABLED=0 go run $(ACTIONLINT)
+lint: ## Run golangci-lint, actionlint and Ruff. The first run takes a few minutes.
+	GOGC=200 hack/tool.sh golangci-lint run ./...
+	hack/tool.sh actionlint
 	hack/python-lint.sh
 
 .PHONY: vulncheck

@@ -7,7 +7,6 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 chart=${1:-artifacts/chart}
-HELM_DOCS=github.com/norwoodj/helm-docs/cmd/helm-docs@v1.14.2
 
 rm -rf "$chart/files"
 for dir in admission-policy crds runtimes; do
@@ -17,4 +16,4 @@ for dir in admission-policy crds runtimes; do
 done
 cp artifacts/monitoring/{dashboard.json,prometheus-rule.yaml} "$chart/files"
 
-CGO_ENABLED=0 GOFLAGS='' go run $HELM_DOCS --chart-search-root "$chart" --sort-values-order file --log-level warning
+hack/tool.sh helm-docs --chart-search-root "$chart" --sort-values-order file --log-level warning

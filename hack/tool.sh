@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Runs a pinned version of a development tool. With micromamba, mamba or conda, it installs the tool from conda-forge, which
+# is much faster than compiling it. Otherwise it compiles a tool that is written in Go, and skips any other.
+#
+# Usage: hack/tool.sh TOOL [ARG...]
+set -euo pipefail
+
+tool=${1:-}
+case $tool in
+actionlint) version=1.7.12 go_package=github.com/rhysd/actionlint/cmd/actionlint ;;
+golangci-lint) version=2.12.2 go_package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
+helm-docs) version=1.14.2 go_package=github.com/norwoodj/helm-docs/cmd/helm-docs ;;
+ruff) version=0.16.9 go_package= ;;
+*)
+  echo "Unknown tool \"$tool\": must be actionlint, golangci-lint, helm-docs or ruff." >&2
+  exit 2
+  ;;
+esac
+shift
+
+# Like all other builds, so that the tool and the packages that it loads share the build cache.
+export CGO_ENABLED=0
+
+prefix=${TRAINJOB_CLUSTER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/trainjob-controller}/conda/$tool-$version
+if [[ ! -x $prefix/bin/$tool ]] && client=$(command -v micromamba || command -v mamba || command -v conda); then
+  # A failed installation is an error only if the tool cannot be compiled instead.
+  "$client" create --yes --quiet --override-channels --channel conda-forge --prefix "$prefix" "$tool=$version" >&2 || [[ -n $go_package ]]
+fi
+
+if [[ -x $prefix/bin/$tool ]]; then exec "$prefix/bin/$tool" "$@"; fi
+if [[ -n $go_package ]]; then exec go run "$go_package@v$version" "$@"; fi
+echo "****** No conda client: $tool was SKIPPED. Install micromamba, mamba or conda. ******" >&2
