@@ -56,7 +56,7 @@ func (i Image) Archive() string { return filepath.Join(imageDir(), i.Name+"-"+i.
 // Build builds the cluster's binaries and the images. Call it from the prepare function of
 // nodes.Enter, because it needs the network.
 func Build(ctx context.Context, images []Image) error {
-	if _, err := cluster.Build(ctx, os.Stderr, harness.SourceDir(), nodes.Binaries...); err != nil {
+	if err := nodes.Prepare(ctx, os.Stderr, harness.SourceDir()); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(imageDir(), 0o755); err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-var withKueue = flag.Bool("kueue", false, "Start Kueue on the pinned Kubernetes version. Use it only with -run Kueue.")
+var withKueue = flag.Bool("kueue", false, "Start Kueue. Use it only with -run Kueue.")
 
 func skipWithoutKueue(t *testing.T) {
 	t.Helper()

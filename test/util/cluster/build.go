@@ -41,8 +41,8 @@ var targets = []target{
 	{CoreDNS, "coredns", ".", "30 seconds"},
 }
 
-// noInlinePackages maps each module to the packages that are compiled without inlining. This speeds up compilation by about
-// a third. Omit large packages that the main module uses at the same version, or they would be compiled twice.
+// noInlinePackages maps each module to the packages that are compiled without inlining and debug information. This saves about
+// a third of the time. Omit large packages that the main module uses at the same version, or they would be compiled twice.
 var noInlinePackages = map[string][]string{
 	"kubernetes": {"k8s.io/kubernetes/..."},
 	"kueue":      {"k8s.io/...", "sigs.k8s.io/...", "github.com/kubeflow/...", "github.com/ray-project/..."},
@@ -155,7 +155,7 @@ func (b builder) compile(ctx context.Context, t target, moduleDir string, flags 
 	defer os.Remove(partial)
 	args := append([]string{"build"}, flags...)
 	for _, pattern := range noInlinePackages[t.module] {
-		args = append(args, "-gcflags="+pattern+"=-l")
+		args = append(args, "-gcflags="+pattern+"=-l -dwarf=false")
 	}
 	if t.binary == string(Kueue) {
 		// Only an alpha feature uses this library, which would compile a second version of kube-scheduler.

@@ -205,7 +205,7 @@ func (c *Cluster) launch(ctx context.Context, name Component, def definition) er
 			return err
 		}
 	}
-	p, err := startProcess(c.bin.path(name), def.args(c), c.environment(), c.dir, c.LogFile(name), c.opts.Persistent)
+	p, err := startProcess(c.bin.Path(name), def.args(c), c.environment(), c.dir, c.LogFile(name), c.opts.Persistent)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func newTestCluster(t *testing.T) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(self, c.bin.path(Etcd)); err != nil {
+	if err := os.Symlink(self, c.bin.Path(Etcd)); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {

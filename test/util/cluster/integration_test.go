@@ -62,7 +62,7 @@ func TestFullStack(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, pid := range pids {
-		if isRunning(pid, s.bin.path(name), s.dir) {
+		if isRunning(pid, s.bin.Path(name), s.dir) {
 			t.Errorf("%s (pid %d) is still running", name, pid)
 		}
 	}
@@ -136,7 +136,7 @@ func TestPersistentCluster(t *testing.T) {
 		t.Errorf("Load() after Remove(): got error %v, want ErrNotRunning", err)
 	}
 	for name, pid := range resumed.Pids() {
-		if isRunning(pid, started.bin.path(name), started.dir) {
+		if isRunning(pid, started.bin.Path(name), started.dir) {
 			t.Errorf("%s (pid %d) is still running", name, pid)
 		}
 	}

@@ -47,6 +47,9 @@ func Ensure(ctx context.Context, opts Options) (c *Cluster, created bool, err er
 	return c, true, err
 }
 
+// HasGangScheduling reports whether gang scheduling is enabled in kube-scheduler.
+func (c *Cluster) HasGangScheduling() bool { return c.opts.FeatureGates["GenericWorkload"] }
+
 // Describe returns a human-readable summary of the cluster's Kubernetes version and unsupported features.
 func (c *Cluster) Describe() (string, error) {
 	client, err := discovery.NewDiscoveryClientForConfig(c.RESTConfig())
@@ -57,7 +60,7 @@ func (c *Cluster) Describe() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("failed to get the Kubernetes version: %w", err)
 	}
-	if c.opts.FeatureGates["GenericWorkload"] {
+	if c.HasGangScheduling() {
 		return fmt.Sprintf("The cluster runs Kubernetes %s with gang scheduling in kube-scheduler.\n", info.GitVersion), nil
 	}
 	return fmt.Sprintf("The cluster runs Kubernetes %s without gang scheduling in kube-scheduler.\n"+

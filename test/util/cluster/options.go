@@ -32,8 +32,11 @@ type Options struct {
 	Dir string
 
 	// Pinned forces etcd and Kubernetes to be built from source at the versions in hack/cluster. Set
-	// it to use features that the prebuilt binaries do not support. It is implied if Kueue or Address is set.
+	// it to use features that the prebuilt binaries do not support.
 	Pinned bool
+	// StreamingLists builds etcd from source instead of installing conda-forge's, which is too old for the API server to
+	// stream lists. It is implied if Address is set.
+	StreamingLists bool
 
 	// ControllerManager, Scheduler and Kwok enable the corresponding components.
 	ControllerManager bool
@@ -169,8 +172,8 @@ func (o Options) complete() (Options, error) {
 	if o.JobSetController {
 		o.JobSetCRD = true
 	}
-	if o.Kueue || o.Address != "" {
-		o.Pinned = true
+	if o.Address != "" {
+		o.StreamingLists = true
 	}
 	if o.Persistent && o.Dir == "" {
 		return o, fmt.Errorf("a persistent cluster requires Options.Dir")

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,22 +14,35 @@ import (
 )
 
 // BinariesEnv is the environment variable that names a directory with prebuilt kube-apiserver,
-// kube-controller-manager and kube-scheduler binaries, and optionally etcd and kubectl.
+// kube-controller-manager and kube-scheduler binaries, and optionally etcd, kubectl, kubelet and kube-proxy.
 const BinariesEnv = "TRAINJOB_CLUSTER_BINARIES"
 
 // kubernetesComponents are the components that a directory of prebuilt binaries must contain.
 var kubernetesComponents = []Component{APIServer, ControllerManager, Scheduler}
 
+// optionalComponents are built from source unless the directory of prebuilt binaries contains them.
+var optionalComponents = []Component{Etcd, Kubelet, KubeProxy}
+
+// condaKubernetesVersion is the default version of the Kubernetes packages from conda-forge.
+const condaKubernetesVersion = "1.34.3"
+
 // condaPackages returns the conda-forge packages to install for a Kubernetes version, or for the default version if it is
 // empty. Where they do not include etcd, it is built from source.
-func condaPackages(version string) []string {
-	if version != "" {
-		return []string{"kubernetes-server=" + version}
+func condaPackages(version string, opts Options) []string {
+	release := cmp.Or(version, condaKubernetesVersion)
+	packages := []string{"kubernetes-server=" + release}
+	if opts.Address != "" {
+		packages = append(packages, "kubernetes-node="+release)
 	}
-	packages := []string{"kubernetes-server=1.34.3", "kubernetes-client=1.34.3"}
-	if runtime.GOOS == "linux" && runtime.GOARCH == "amd64" {
+	if version != "" {
+		return packages
+	}
+
+	packages = append(packages, "kubernetes-client="+release)
+	if !opts.StreamingLists && runtime.GOOS == "linux" && runtime.GOARCH == "amd64" {
 		packages = append(packages, "etcd=3.4.16")
 	}
+
 	return packages
 }
 
@@ -56,12 +70,18 @@ func Prepare(ctx context.Context, opts Options) (Binaries, error) {
 	}
 	var b Binaries
 	if !opts.Pinned && os.Getenv(KubernetesEnv) != pinnedVersion {
-		if b.Prebuilt, err = findPrebuiltDir(ctx, opts.Out, overrides.kubernetes); err != nil {
+		if b.Prebuilt, err = findPrebuiltDir(ctx, opts, overrides.kubernetes); err != nil {
 			return Binaries{}, err
 		}
 	}
+
+	required := opts.components()
+	if opts.Address != "" {
+		required = append(required, Kubelet, KubeProxy, CoreDNS)
+	}
+
 	var names []string
-	for _, name := range opts.components() {
+	for _, name := range required {
 		if !b.isPrebuilt(name) {
 			names = append(names, string(name))
 		}
@@ -74,7 +94,10 @@ func (b Binaries) isPrebuilt(name Component) bool {
 	if b.Prebuilt == "" {
 		return false
 	}
-	return slices.Contains(kubernetesComponents, name) || name == Etcd && isExecutable(filepath.Join(b.Prebuilt, string(Etcd)))
+	if slices.Contains(optionalComponents, name) {
+		return isExecutable(filepath.Join(b.Prebuilt, string(name)))
+	}
+	return slices.Contains(kubernetesComponents, name)
 }
 
 // conflictsWith reports whether b has prebuilt binaries other than those that the given value of KubernetesEnv selects.
@@ -82,10 +105,11 @@ func (b Binaries) conflictsWith(version string) bool {
 	if b.Prebuilt == "" || version == "" {
 		return false
 	}
-	return filepath.Base(filepath.Dir(b.Prebuilt)) != condaEnvironment(condaPackages(version))
+	return filepath.Base(filepath.Dir(b.Prebuilt)) != condaEnvironment(condaPackages(version, Options{}))
 }
 
-func (b Binaries) path(name Component) string {
+// Path returns the path of a component's binary.
+func (b Binaries) Path(name Component) string {
 	if b.isPrebuilt(name) {
 		return filepath.Join(b.Prebuilt, string(name))
 	}
@@ -121,10 +145,10 @@ func (b Binaries) FindKubectl(ctx context.Context, out io.Writer, sourceDir stri
 }
 
 // findPrebuiltDir returns the directory with the prebuilt components, or "" if they must be built from source.
-func findPrebuiltDir(ctx context.Context, out io.Writer, version string) (string, error) {
+func findPrebuiltDir(ctx context.Context, opts Options, version string) (string, error) {
 	dir := os.Getenv(BinariesEnv)
 	if dir == "" || version != "" {
-		return installFromConda(ctx, out, condaPackages(version))
+		return installFromConda(ctx, opts.Out, condaPackages(version, opts))
 	}
 	// Each test package runs in its own directory, so a relative path would be ambiguous.
 	if !filepath.IsAbs(dir) {

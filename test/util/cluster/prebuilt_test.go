@@ -31,7 +31,16 @@ func TestPrepare(t *testing.T) {
 		"conda fails":               {conda: failingConda, wantBuilt: fromSource, wantOutput: "nothing provides kubernetes-server"},
 		"version pinned by env var": {conda: workingConda, version: "pinned", wantBuilt: fromSource},
 		"version pinned by option":  {conda: workingConda, options: Options{Pinned: true}, wantBuilt: fromSource},
-		"real nodes":                {conda: workingConda, options: Options{Address: "192.0.2.1"}, wantBuilt: fromSource},
+		"real nodes without conda": {
+			options:   Options{Address: "192.0.2.1"},
+			wantBuilt: []string{"etcd", "kube-apiserver", "kwok", "kubelet", "kube-proxy", "coredns"},
+		},
+		"real nodes from conda": {
+			conda:      workingConda + `; cp "$0" "$7/bin/kubelet"; cp "$0" "$7/bin/kube-proxy"`,
+			options:    Options{Address: "192.0.2.1"},
+			wantBuilt:  []string{"etcd", "kwok", "coredns"},
+			wantOutput: "kubernetes-node=1.34.3 kubernetes-client=1.34.3 from conda-forge",
+		},
 		"directory takes precedence over conda": {
 			conda:     failingConda,
 			directory: []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"},
@@ -51,7 +60,7 @@ func TestPrepare(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			// Hide the real conda client, but keep the commands that the fake clients need on PATH.
 			bin := t.TempDir()
-			for _, command := range []string{"basename", "mkdir"} {
+			for _, command := range []string{"basename", "cp", "mkdir"} {
 				writeScript(t, filepath.Join(bin, command), fmt.Sprintf(`PATH=%q exec %s "$@"`, os.Getenv("PATH"), command))
 			}
 			t.Setenv("PATH", bin)

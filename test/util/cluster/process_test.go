@@ -82,7 +82,7 @@ func TestStartComponentTimeout(t *testing.T) {
 			t.Errorf("got error %v, want it to contain %q", err, part)
 		}
 	}
-	if isRunning(pid, c.bin.path(Etcd), c.dir) {
+	if isRunning(pid, c.bin.Path(Etcd), c.dir) {
 		t.Errorf("pid %d is still running", pid)
 	}
 }

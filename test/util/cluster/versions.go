@@ -50,7 +50,7 @@ func (o versionOverrides) validate() error {
 }
 
 // release returns the Go module to build a component from, as PATH@VERSION, or "" if it uses the pinned version.
-// Node components, kubectl and etcd always use the pinned version.
+// Node components, kubectl and etcd are always built at the pinned version.
 func (o versionOverrides) release(name Component) string {
 	switch {
 	case o.kubernetes != "" && slices.Contains(kubernetesComponents, name):

@@ -28,10 +28,24 @@ import (
 	"github.com/trainjob/controller/test/util/cluster"
 )
 
-// Binaries lists the binaries that Start needs. Build them with cluster.Build in the prepare function
-// of Enter, because the Environment has no network access.
-var Binaries = []string{string(cluster.Etcd), string(cluster.APIServer), string(cluster.ControllerManager), string(cluster.Scheduler),
-	string(cluster.JobSet), cluster.Kubelet, cluster.KubeProxy, cluster.CoreDNS, "kubectl"}
+// Prepare installs or builds the binaries that Start needs, and kubectl. It writes progress to out. Call it in the prepare
+// function of Enter, because the Environment has no network access.
+func Prepare(ctx context.Context, out io.Writer, sourceDir string) error {
+	binaries, err := cluster.Prepare(ctx, cluster.Options{
+		Address:           Gateway,
+		ControllerManager: true,
+		Scheduler:         true,
+		JobSetController:  true,
+		SourceDir:         sourceDir,
+		Out:               out,
+	})
+	if err != nil {
+		return err
+	}
+
+	_, err = binaries.Kubectl(ctx, out, sourceDir)
+	return err
+}
 
 // Options configures a cluster with real nodes.
 type Options struct {
@@ -50,7 +64,6 @@ var Names = []string{"n1", "n2"}
 type Cluster struct {
 	*cluster.Cluster
 	dir     string
-	bin     string
 	out     io.Writer
 	core    kubernetes.Interface
 	nodes   map[string]*exec.Cmd
@@ -67,10 +80,6 @@ func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 	// Package cluster extends this period for simulated nodes. Restore the default of Kubernetes.
 	o.Cluster.ControllerManagerFlags = append([]string{"--node-monitor-grace-period=50s"}, o.Cluster.ControllerManagerFlags...)
 	out := discardIfNil(o.Cluster.Out)
-	bin, err := cluster.Build(ctx, out, o.Cluster.SourceDir, Binaries...)
-	if err != nil {
-		return nil, err
-	}
 	controlPlane, err := cluster.Start(ctx, o.Cluster)
 	if err != nil {
 		return nil, err
@@ -82,7 +91,6 @@ func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 	c := &Cluster{
 		Cluster: controlPlane,
 		dir:     e.Dir,
-		bin:     bin,
 		out:     out,
 		core:    core,
 		nodes:   map[string]*exec.Cmd{},
@@ -114,7 +122,7 @@ func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 func (c *Cluster) prepareNode(i int, name string, o Options) error {
 	n := nodeConfig{
 		Name: name, Dir: filepath.Join(c.dir, name), CgroupParent: filepath.Base(c.dir), Gateway: Gateway, PodNetwork: podNetwork,
-		Address: nodeAddress(i), PodCIDR: podCIDR(i), Routes: map[string]string{}, Bin: c.bin,
+		Address: nodeAddress(i), PodCIDR: podCIDR(i), Routes: map[string]string{}, Binaries: c.Binaries(),
 		CA: filepath.Join(c.Dir(), "pki", "ca.crt"), Images: o.Images, SandboxImage: o.SandboxImage,
 	}
 	for j := range Names {
@@ -264,13 +272,13 @@ func (c *Cluster) startProxy() error {
 }
 
 // startComponent runs a binary in the control plane's network namespace.
-func (c *Cluster) startComponent(binary string, args ...string) error {
-	log, err := openLog(c.LogFile(cluster.Component(binary)))
+func (c *Cluster) startComponent(name cluster.Component, args ...string) error {
+	log, err := openLog(c.LogFile(name))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(filepath.Join(c.bin, binary), args...)
+	cmd := exec.Command(c.Binaries().Path(name), args...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cluster.StartChild(cmd); err != nil {
 		return err

@@ -41,7 +41,7 @@ func TestNodeLifecycle(t *testing.T) {
 
 // prepareCluster builds the binaries and the image that runLifecycle needs.
 func prepareCluster() error {
-	if _, err := cluster.Build(context.Background(), os.Stderr, "", Binaries...); err != nil {
+	if err := Prepare(context.Background(), os.Stderr, ""); err != nil {
 		return err
 	}
 	cmd := exec.Command("go", "run", ".", "-name", "pause", "-package", "./test/util/nodes/pause", "-user", "0:0", "-platforms", "linux/"+runtime.GOARCH,

@@ -26,7 +26,7 @@ type nodeConfig struct {
 	Address         string // IP address on the bridge
 	PodCIDR         string
 	Routes          map[string]string // pod CIDR to node address, for the other nodes
-	Bin             string            // directory with the kubelet and kube-proxy binaries
+	Binaries        cluster.Binaries
 	CA              string
 	Kubeconfig      string
 	ProxyKubeconfig string
@@ -62,12 +62,12 @@ func runNode(dir string) error {
 	if err := n.importImages(); err != nil {
 		return err
 	}
-	kubelet, err := n.start("kubelet", filepath.Join(n.Bin, cluster.Kubelet), "--config="+n.path("kubelet.yaml"),
+	kubelet, err := n.start("kubelet", n.Binaries.Path(cluster.Kubelet), "--config="+n.path("kubelet.yaml"),
 		"--kubeconfig="+n.Kubeconfig, "--hostname-override="+n.Name, "--node-ip="+n.Address, "--v=2")
 	if err != nil {
 		return err
 	}
-	proxy, err := n.start("kube-proxy", filepath.Join(n.Bin, cluster.KubeProxy), proxyArgs(n.ProxyKubeconfig, n.Name, n.Address)...)
+	proxy, err := n.start("kube-proxy", n.Binaries.Path(cluster.KubeProxy), proxyArgs(n.ProxyKubeconfig, n.Name, n.Address)...)
 	if err != nil {
 		return err
 	}
