@@ -19,9 +19,12 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// elasticRuntime returns a gang-scheduled runtime with two to four training pods.
+// elasticRuntime returns a runtime with two to four training pods. It uses gang scheduling if the cluster supports that.
 func elasticRuntime(ns string) trainer.TrainingRuntimeSpec {
-	spec := gangRuntime(ns, builders.TorchSpec(), 2, `{}`)
+	spec := dedicatedRuntime(ns, builders.TorchSpec(), 2)
+	if env.Cluster.HasGangScheduling() {
+		spec.Scheduling = &trainer.Scheduling{}
+	}
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
 	return spec
 }
@@ -88,10 +91,12 @@ func TestElasticScaling(t *testing.T) {
 	if js := env.GetJobSet(t, ns, "a"); js.Status.Restarts != 0 {
 		t.Errorf("got %d JobSet restarts, want 0", js.Status.Restarts)
 	}
-	// The gang's minCount stays at minNodes.
-	_, after := getGangObjects(t, job)
-	if before, now := getMinCount(group), getMinCount(after); before != 2 || now != 2 {
-		t.Errorf("got minCount %d before and %d after scaling, want 2", before, now)
+	if env.Cluster.HasGangScheduling() {
+		// The gang's minCount stays at minNodes.
+		_, after := getGangObjects(t, job)
+		if before, now := getMinCount(group), getMinCount(after); before != 2 || now != 2 {
+			t.Errorf("got minCount %d before and %d after scaling, want 2", before, now)
+		}
 	}
 	checkElasticEnv(t, ns, job)
 
@@ -199,7 +204,7 @@ func TestOutOfBoundsScaling(t *testing.T) {
 	if !strings.Contains(job.Status.Message, "must be between the minNodes (2) and maxNodes (4)") {
 		t.Errorf("unexpected status message: %s", job.Status.Message)
 	}
-	fixed := builders.TrainingRuntime("fixed", gangRuntime(ns, builders.TorchSpec(), 2, `{}`))
+	fixed := builders.TrainingRuntime("fixed", dedicatedRuntime(ns, builders.TorchSpec(), 2))
 	fixed.Namespace = ns
 	if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(ns).Create(t.Context(), fixed, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)

@@ -15,8 +15,9 @@ import (
 // An administrator enables the feature gates while a TrainJob is waiting for them. The test is not parallel
 // because it restarts the API server.
 func TestEnableFeatureGatesWhilePending(t *testing.T) {
+	skipWithoutGangScheduling(t)
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
-	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{schedulingConstraints: {topology: [{key: `+dedicatedLabel+`}]}}`))
+	env.NewRuntime(t, ns, gangRuntime(t, ns, builders.TorchSpec(), 3, `{schedulingConstraints: {topology: [{key: `+dedicatedLabel+`}]}}`))
 	gates := cluster.WithGangScheduling()
 	on := false
 	enableGates := func(ctx context.Context) {

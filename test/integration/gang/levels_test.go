@@ -99,7 +99,7 @@ func TestSchedulingLevels(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ns := createNamespaceWithNodes(t, nil, map[string]string{role: "node"}, map[string]string{role: "server"}, map[string]string{role: "server"})
-			spec := gangRuntime(ns, withServer(builders.TorchSpec()), 2, tc.scheduling)
+			spec := gangRuntime(t, ns, withServer(builders.TorchSpec()), 2, tc.scheduling)
 			for _, rjob := range spec.Template.Spec.ReplicatedJobs {
 				rjob.Template.Spec.Template.Spec.NodeSelector[role] = rjob.Name
 			}
@@ -125,7 +125,7 @@ func TestGangWithDependsOn(t *testing.T) {
 	launcher := builders.ReplicatedJob("launcher", "", "launcher")
 	launcher.DependsOn = []jobset.DependsOn{{Name: "node", Status: jobset.DependencyReady}}
 	spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, launcher)
-	env.NewRuntime(t, ns, gangRuntime(ns, spec, 2, `{replicatedJobs: [{targetReplicatedJobs: [node, launcher]}]}`))
+	env.NewRuntime(t, ns, gangRuntime(t, ns, spec, 2, `{replicatedJobs: [{targetReplicatedJobs: [node, launcher]}]}`))
 	env.NewTrainJob(t, ns, "a")
 	expectBoundPods(t, ns, map[string]int{"node": 2, "launcher": 1})
 	completeTrainJob(t, ns)
@@ -153,7 +153,7 @@ metadata: {name: slice, namespace: NS}
 spec: {spec: {devices: {requests: [{name: slice, exactly: {deviceClassName: NS}}]}}}
 `, "NS", ns))
 	shell.Run(t, "kubectl apply -f devices.yaml")
-	spec := gangRuntime(ns, builders.TorchSpec(), 2,
+	spec := gangRuntime(t, ns, builders.TorchSpec(), 2,
 		`{replicatedJobs: [{targetReplicatedJobs: [node], job: {resourceClaims: [{name: slice, resourceClaimTemplateName: slice}]}}]}`)
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.ResourceClaims = spec.Scheduling.ReplicatedJobs[0].Job.ResourceClaims
 	env.NewRuntime(t, ns, spec)
@@ -175,7 +175,7 @@ func TestGangWithReplicas(t *testing.T) {
 			t.Parallel()
 			ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)
 			env.Kubectl(t, "cordon", ns+"-0")
-			spec := gangRuntime(ns, builders.TorchSpec(), 4, scheduling)
+			spec := gangRuntime(t, ns, builders.TorchSpec(), 4, scheduling)
 			spec.Template.Spec.ReplicatedJobs[0].Replicas = 2
 			env.NewRuntime(t, ns, spec)
 			env.NewTrainJob(t, ns, "a", builders.Trainer(trainer.Trainer{Command: []string{"torchrun", "train.py"}}))

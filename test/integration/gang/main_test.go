@@ -1,5 +1,7 @@
 // Package gang tests native Kubernetes gang scheduling and elastic TrainJobs. It runs the real scheduler and
 // JobSet controller with the required feature gates enabled. Each test has dedicated nodes.
+//
+// Native gang scheduling requires the pinned Kubernetes version. With prebuilt binaries, its tests are skipped.
 package gang
 
 import (
@@ -34,9 +36,25 @@ const timeout = 90 * time.Second
 
 func TestMain(m *testing.M) {
 	harness.SetParallelism(16)
-	options := cluster.WithGangScheduling()
+	options := cluster.FullStack()
+	options.PreferGangScheduling = true
+	options.StreamingLists = true
+	options.JobSetFeatureGates = cluster.WithGangScheduling().JobSetFeatureGates
 	options.ControllerManagerFlags = append(options.ControllerManagerFlags, "--horizontal-pod-autoscaler-sync-period=1s")
-	os.Exit(harness.Main(m, options, &env))
+	os.Exit(harness.MainWithSetup(m, options, &env, setUp))
+}
+
+// startupRequests holds the requests that the controller made until it was ready.
+var startupRequests []cluster.AuditEvent
+
+func setUp(ctx context.Context) error {
+	if err := env.StartController(ctx); err != nil {
+		return err
+	}
+
+	var err error
+	startupRequests, err = env.Cluster.AuditEvents(ctx, 0, cluster.AuditFilter{User: harness.ControllerUser})
+	return err
 }
 
 // createNamespaceWithNodes creates a namespace and one dedicated node for each label set. Each node has capacity for one
@@ -79,14 +97,30 @@ func createNamespaceWithNodes(t *testing.T, labels ...map[string]string) string 
 // emptyNodeLabels returns n empty label sets for createNamespaceWithNodes.
 func emptyNodeLabels(n int) []map[string]string { return make([]map[string]string, n) }
 
-// gangRuntime returns a runtime with spec.scheduling set to the given YAML. Each training pod requires an entire
-// dedicated node and runs until the test removes its hold annotation.
-func gangRuntime(ns string, spec trainer.TrainingRuntimeSpec, nodes int32, scheduling string) trainer.TrainingRuntimeSpec {
+func skipWithoutGangScheduling(t *testing.T) {
+	t.Helper()
+	if !env.Cluster.HasGangScheduling() {
+		t.Skip("this Kubernetes version has no gang scheduling: run make test SUITE=scheduling K8S=pinned")
+	}
+}
+
+// gangRuntime returns a dedicatedRuntime with spec.scheduling set to the given YAML. It skips the test if the cluster
+// cannot schedule it.
+func gangRuntime(t *testing.T, ns string, spec trainer.TrainingRuntimeSpec, nodes int32, scheduling string) trainer.TrainingRuntimeSpec {
+	t.Helper()
+	skipWithoutGangScheduling(t)
+
+	spec = dedicatedRuntime(ns, spec, nodes)
+	harness.Must(t, yaml.UnmarshalStrict([]byte(scheduling), &spec.Scheduling))
+
+	return spec
+}
+
+// dedicatedRuntime returns a runtime in which each training pod requires an entire dedicated node, and runs until the test
+// removes its hold annotation.
+func dedicatedRuntime(ns string, spec trainer.TrainingRuntimeSpec, nodes int32) trainer.TrainingRuntimeSpec {
 	spec = harness.WithHeldPods(spec)
 	spec.MLPolicy.NumNodes = &nodes
-	if err := yaml.UnmarshalStrict([]byte(scheduling), &spec.Scheduling); err != nil {
-		panic(err)
-	}
 	for i := range spec.Template.Spec.ReplicatedJobs {
 		rjob := &spec.Template.Spec.ReplicatedJobs[i]
 		pod := &rjob.Template.Spec.Template.Spec

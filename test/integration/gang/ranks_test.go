@@ -29,7 +29,7 @@ func setHoldAnnotation(t *testing.T, pod *corev1.Pod, phase string) {
 func setUpGangWithSucceededRank(t *testing.T) corev1.Pod {
 	t.Helper()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(2)...)
-	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 2, `{}`))
+	env.NewRuntime(t, ns, gangRuntime(t, ns, builders.TorchSpec(), 2, `{}`))
 	env.NewTrainJob(t, ns, "a")
 	waitForNodes(t, ns, "a", 2)
 	for _, pod := range listBoundPods(t, ns, "a") {
@@ -73,7 +73,7 @@ func TestResumeWithSucceededRanks(t *testing.T) {
 func TestResumeWithTerminatingPods(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)
-	spec := harness.WithPodAnnotation(gangRuntime(ns, builders.TorchSpec(), 2, `{}`), "node", cluster.RunForAnnotation, "1h")
+	spec := harness.WithPodAnnotation(gangRuntime(t, ns, builders.TorchSpec(), 2, `{}`), "node", cluster.RunForAnnotation, "1h")
 	pod := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template
 	pod.Annotations[cluster.HoldAnnotation] = cluster.HoldTerminating
 	pod.Spec.TerminationGracePeriodSeconds = new(int64(600))
@@ -101,7 +101,7 @@ func TestResumeWithTerminatingPods(t *testing.T) {
 func TestGangPodsFinishAtDifferentTimes(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
-	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{}`))
+	env.NewRuntime(t, ns, gangRuntime(t, ns, builders.TorchSpec(), 3, `{}`))
 	env.NewTrainJob(t, ns, "a")
 	waitForNodes(t, ns, "a", 3)
 	opts := metav1.ListOptions{ResourceVersion: env.TrainJob(t, ns, "a").ResourceVersion}
@@ -156,6 +156,7 @@ func TestRapidScaling(t *testing.T) {
 
 func TestUnschedulableGangIsNotPolled(t *testing.T) {
 	t.Parallel()
+	skipWithoutGangScheduling(t)
 	ns := createNamespaceWithNodes(t)
 	env.NewRuntime(t, ns, elasticRuntime(ns))
 	for _, job := range env.NewTrainJobs(t, ns, 3) {

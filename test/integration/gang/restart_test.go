@@ -17,7 +17,7 @@ import (
 func TestGangRestart(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
-	env.NewRuntime(t, ns, harness.WithBackoffLimit(gangRuntime(ns, builders.TorchSpec(), 3, `{}`), 1))
+	env.NewRuntime(t, ns, harness.WithBackoffLimit(gangRuntime(t, ns, builders.TorchSpec(), 3, `{}`), 1))
 	job := env.NewTrainJob(t, ns, "a")
 	env.WaitForAttempt(t, ns, "a", 1)
 	pods := waitForRunningPods(t, ns, "a", 3)
@@ -59,7 +59,7 @@ func TestGangRestart(t *testing.T) {
 func TestGangRestartAfterPreemption(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(2)...)
-	env.NewRuntime(t, ns, harness.WithBackoffLimit(gangRuntime(ns, builders.TorchSpec(), 2, `{}`), 0))
+	env.NewRuntime(t, ns, harness.WithBackoffLimit(gangRuntime(t, ns, builders.TorchSpec(), 2, `{}`), 0))
 	env.NewTrainJob(t, ns, "a")
 	env.WaitForAttempt(t, ns, "a", 1)
 

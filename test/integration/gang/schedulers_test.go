@@ -106,7 +106,7 @@ func testAllOrNothing(t *testing.T, scheduler string, policy trainer.PodGroupPol
 
 // podGroupRuntime returns a runtime with initializers, all of whose pods use the given scheduler.
 func podGroupRuntime(ns string, nodes int32, scheduler string, policy trainer.PodGroupPolicySource) trainer.TrainingRuntimeSpec {
-	spec := gangRuntime(ns, builders.InitializerSpec(), nodes, "null")
+	spec := dedicatedRuntime(ns, builders.InitializerSpec(), nodes)
 	spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: policy}
 	for i := range spec.Template.Spec.ReplicatedJobs {
 		spec.Template.Spec.ReplicatedJobs[i].Template.Spec.Template.Spec.SchedulerName = scheduler

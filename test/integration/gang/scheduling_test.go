@@ -95,7 +95,7 @@ func TestCompetingGangs(t *testing.T) {
 		t.Run(fmt.Sprint("shard ", shard), func(t *testing.T) {
 			t.Parallel()
 			ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)
-			env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{}`))
+			env.NewRuntime(t, ns, gangRuntime(t, ns, builders.TorchSpec(), 3, `{}`))
 			pods := watchPods(t, ns)
 			for round := shard; round < n; round += shards {
 				runCompetingGangs(t, ns, round, pods)
@@ -184,7 +184,7 @@ func TestGangPreemption(t *testing.T) {
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)
 	low, high := createPriorityClass(t, ns+"-low", 10), createPriorityClass(t, ns+"-high", 1000)
 	for name, class := range map[string]string{"low": low, "high": high} {
-		spec := gangRuntime(ns, builders.TorchSpec(), 3, `{disruptionMode: {all: {}}}`)
+		spec := gangRuntime(t, ns, builders.TorchSpec(), 3, `{disruptionMode: {all: {}}}`)
 		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.PriorityClassName = class
 		env.NewNamedRuntime(t, ns, name, spec)
 	}
@@ -225,7 +225,7 @@ func TestGangPreemption(t *testing.T) {
 func TestGangLifecycle(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)
-	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{}`))
+	env.NewRuntime(t, ns, gangRuntime(t, ns, builders.TorchSpec(), 3, `{}`))
 	a := env.NewTrainJob(t, ns, "a")
 	waitForRunningPods(t, ns, "a", 3)
 	env.PatchTrainJob(t, ns, "a", harness.SuspendPatch)
@@ -264,7 +264,7 @@ func TestGangLifecycle(t *testing.T) {
 func TestGangWithInitializers(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(2)...)
-	env.NewRuntime(t, ns, gangRuntime(ns, builders.InitializerSpec(), 2, `{}`))
+	env.NewRuntime(t, ns, gangRuntime(t, ns, builders.InitializerSpec(), 2, `{}`))
 	job := env.NewTrainJob(t, ns, "a")
 	waitForRunningPods(t, ns, "a", 2)
 	for _, pod := range env.ListPods(t, ns, "a", "") {
@@ -295,10 +295,10 @@ func TestGangTopologyConstraint(t *testing.T) {
 	ns := createNamespaceWithNodes(t,
 		map[string]string{rack: "1"}, map[string]string{rack: "1"},
 		map[string]string{rack: "2"}, map[string]string{rack: "2"})
-	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 2, `{schedulingConstraints: {topology: [{key: `+rack+`}]}}`))
-	specs := map[string]trainer.TrainingRuntimeSpec{"anywhere": gangRuntime(ns, builders.TorchSpec(), 2, `{}`)}
+	env.NewRuntime(t, ns, gangRuntime(t, ns, builders.TorchSpec(), 2, `{schedulingConstraints: {topology: [{key: `+rack+`}]}}`))
+	specs := map[string]trainer.TrainingRuntimeSpec{"anywhere": gangRuntime(t, ns, builders.TorchSpec(), 2, `{}`)}
 	for _, name := range []string{"1", "2"} {
-		spec := gangRuntime(ns, builders.TorchSpec(), 1, `{}`)
+		spec := gangRuntime(t, ns, builders.TorchSpec(), 1, `{}`)
 		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector[rack] = name
 		specs["alone-"+name] = spec
 	}

@@ -18,7 +18,7 @@ import (
 func TestGangWriteCount(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
-	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{}`))
+	env.NewRuntime(t, ns, gangRuntime(t, ns, builders.TorchSpec(), 3, `{}`))
 	env.WaitForCaches(t)
 	start := env.AuditPosition(t)
 	job := env.NewTrainJob(t, ns, "a")

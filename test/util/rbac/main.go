@@ -11,13 +11,16 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
+// nativeGangGroup is the API group of native gang scheduling, which the prebuilt Kubernetes version does not support.
+const nativeGangGroup = "scheduling.k8s.io"
+
 // exceptions lists required permissions that never appear in the tests' audit logs.
 var exceptions = []exception{
 	{"update", "trainer.kubeflow.org", "trainjobs/finalizers",
 		"never requested, but required by the OwnerReferencesPermissionEnforcement admission plugin"},
 	{"update", "", "secrets",
 		"replaces an invalid or expiring CA, and removes the old one after an hour; tested with a fake clock in pkg/webhook/cert"},
-	{"update", "scheduling.k8s.io", "podgroups",
+	{"update", nativeGangGroup, "podgroups",
 		"updates a PodGroup that changed while its TrainJob was suspended; the shared code is tested with scheduler-plugins PodGroups"},
 }
 
@@ -50,6 +53,14 @@ func run(roles, used string) error {
 	if err != nil {
 		return err
 	}
+
+	exceptions := slices.Clone(exceptions)
+	if !slices.Contains(permissions, harness.Permission{Verb: "create", Group: nativeGangGroup, Resource: "podgroups"}) {
+		fmt.Printf("rbac: not checking API group %s, because its tests did not run. K8S=pinned runs them.\n", nativeGangGroup)
+		granted = slices.DeleteFunc(granted, func(g grant) bool { return g.group == nativeGangGroup })
+		exceptions = slices.DeleteFunc(exceptions, func(e exception) bool { return e.group == nativeGangGroup })
+	}
+
 	if err := errors.Join(comparePermissions(granted, permissions, exceptions)...); err != nil {
 		return err
 	}
