@@ -48,14 +48,25 @@ func (e *Env) RegisterWebhooks(ctx context.Context, address string) error {
 	}
 	for i := range mutating.Webhooks {
 		mutating.Webhooks[i].ClientConfig = withURL(mutating.Webhooks[i].ClientConfig, address)
+		mutating.Webhooks[i].TimeoutSeconds = webhookTimeout(mutating.Webhooks[i].TimeoutSeconds)
 	}
 	for i := range validating.Webhooks {
 		validating.Webhooks[i].ClientConfig = withURL(validating.Webhooks[i].ClientConfig, address)
+		validating.Webhooks[i].TimeoutSeconds = webhookTimeout(validating.Webhooks[i].TimeoutSeconds)
 	}
 	api := e.Core.AdmissionregistrationV1()
 	_, mutatingErr := api.MutatingWebhookConfigurations().Create(ctx, &mutating, metav1.CreateOptions{})
 	_, validatingErr := api.ValidatingWebhookConfigurations().Create(ctx, &validating, metav1.CreateOptions{})
 	return errors.Join(mutatingErr, validatingErr)
+}
+
+// webhookTimeout returns the timeout from the manifest, or the API server's maximum if the race detector is enabled,
+// which makes the controller about ten times slower.
+func webhookTimeout(seconds *int32) *int32 {
+	if RaceEnabled {
+		return new(int32(30))
+	}
+	return seconds
 }
 
 // RedirectWebhooks points the existing webhook configurations at address, because the test cluster cannot route traffic to
