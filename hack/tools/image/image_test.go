@@ -184,6 +184,9 @@ func unpack(t *testing.T, data []byte, dir string) {
 // TestCompileIsReproducible builds the controller twice. The second build uses a copy of the source outside the Git
 // repository, with Go settings that would change the binary or break the build if they were not overridden.
 func TestCompileIsReproducible(t *testing.T) {
+	if os.Getenv("TRAINJOB_LONG") == "" {
+		t.Skip("-trimpath compiles every dependency again: run make test-long SUITE=tools")
+	}
 	source, err := filepath.Abs(filepath.Join("..", "..", ".."))
 	if err != nil {
 		t.Fatal(err)

@@ -47,20 +47,18 @@ type stallTest struct {
 // Each round stops progress reports from some TrainJobs, kills processes in quick succession, and then causes an outage that
 // is longer than the deadline. The controller then runs without faults until it has stopped the hung TrainJobs.
 func TestNoFalsePositives(t *testing.T) {
+	harness.SkipUnlessLong(t)
 	type round struct {
 		name   string
 		hangs  int
 		kills  int
 		outage func(*stallTest)
 	}
-	healthy := harness.ShortOrLong(10, 200)
-	rounds := []round{{name: "progress server unreachable", hangs: 2, kills: 4, outage: (*stallTest).disconnectProgressServer}}
-	if harness.IsLong() {
-		rounds = []round{
-			{name: "progress server unreachable", hangs: 4, kills: 166, outage: (*stallTest).disconnectProgressServer},
-			{name: "API server down", hangs: 3, kills: 166, outage: func(r *stallTest) { r.killAPIServer(outageLength) }},
-			{name: "controller down", hangs: 3, kills: 166, outage: func(r *stallTest) { r.killController(outageLength) }},
-		}
+	const healthy = 200
+	rounds := []round{
+		{name: "progress server unreachable", hangs: 4, kills: 166, outage: (*stallTest).disconnectProgressServer},
+		{name: "API server down", hangs: 3, kills: 166, outage: func(r *stallTest) { r.killAPIServer(outageLength) }},
+		{name: "controller down", hangs: 3, kills: 166, outage: func(r *stallTest) { r.killController(outageLength) }},
 	}
 
 	// The test needs running pods, which the control plane of the other tests does not have.

@@ -438,7 +438,6 @@
   source: https://github.com/huggingface/accelerate/pull/4013
   script: accelerate
   processes: 1
-  sample: true
   insert:
     step: |
       if batch_size > 2:
