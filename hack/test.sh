@@ -5,7 +5,7 @@
 #
 # RUN            Regular expression that selects tests, as in go test -run.
 # RACE           1 enables the race detector. make test-all sets it.
-# P              Number of integration test packages to run in parallel.
+# P              Number of integration test packages to run in parallel. Defaults to the number of cores, up to three.
 # TRAINJOB_LONG  Adds the slow tests and increases the workloads. make test-long sets it.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -13,11 +13,11 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 trap 'exit 130' INT
 
 # These packages and their tests start no goroutines, so the race detector would only slow them down.
-pure_packages='/pkg/(convert|inspect|render|runtimesnapshot|trainjob|util/untrusted)(/|$)'
+pure_packages='/pkg/(cli/(launch|stacks)|convert|inspect|preflight/report|render|runtimesnapshot|trainjob|util/(logtail|redact|textutil|untrusted)|validation)(/|$)'
 
 # The slowest packages come first, to reduce the total run time.
 integration_packages=(./test/integration/{faults,recovery,controller,stack,webhook,clients,security,process,migration,progress,api})
-# These packages need the pinned Kubernetes version or Kueue.
+# These packages need Kueue, a newer etcd or feature gates.
 scheduling_packages=(./test/integration/{gang,kueue})
 # Other suites name these packages directly.
 other_packages=(./test/integration/{browser,deploy,model})
@@ -46,12 +46,12 @@ export GORACE=${GORACE:-atexit_sleep_ms=0}
 
 is_long() { [[ -n ${TRAINJOB_LONG:-} ]]; }
 
+cores=$(getconf _NPROCESSORS_ONLN)
 RACE=${RACE:-0}
 if is_long; then
   test_flags=(-v -timeout 12h)
 else
   test_flags=(-timeout 90m)
-  export KUBE_CACHE_MUTATION_DETECTOR=true
 fi
 # make lint runs go vet.
 test_flags+=(-vet=off ${RUN:+-run "$RUN"})
@@ -90,15 +90,11 @@ race_test() {
 # build_cluster downloads or builds the control plane binaries in advance, so that this does not count toward test timeouts.
 build_cluster() { go run ./test/util/cluster/cmd/localcluster build "$@"; }
 
-use_pinned_kubernetes() {
-  export TRAINJOB_CLUSTER_KUBERNETES=${TRAINJOB_CLUSTER_KUBERNETES:-pinned}
-  build_cluster
-}
-
 integration_test() {
   # Some tests build these binaries. Compile them now, so that the compiler does not slow down other tests.
   go list -export -deps ./cmd/... ./test/util/slurm >/dev/null
-  local flags=(-p "${P:-3}" -count 1)
+  # Each package has a control plane, which can keep one core busy.
+  local flags=(-p "${P:-$((cores < 3 ? cores : 3))}" -count 1)
   if ! is_long; then flags+=(-timeout 30m); fi
   race_test "${flags[@]}" "$@"
 }
@@ -115,9 +111,11 @@ list_tests() {
 
 suite_unit() {
   # The preflight tests mostly wait for timeouts, so run more tests at once than there are cores.
-  local flags=(-p $(($(getconf _NPROCESSORS_ONLN) + 1)) -parallel 8) all pure others
+  local flags=(-p $((cores + 1)) -parallel 8) all pure others
   # The tests have small heaps, so by default they spend much of their time collecting garbage.
   export GOGC=400
+  # The integration tests enable this only in the processes under test, because it is slow with their own large caches.
+  if ! is_long; then export KUBE_CACHE_MUTATION_DETECTOR=true; fi
 
   all=$(go list ./apis/... ./cmd/... ./pkg/... ./test/integration/model)
   read -ra pure <<<"$(grep -E "$pure_packages" <<<"$all" | paste -sd ' ' -)"
@@ -145,7 +143,8 @@ suite_smoke() {
   read -ra packages <<<"$(printf './test/integration/%s\n' "${smoke_tests[@]%.*}" | sort -u | paste -sd ' ' -)"
   names=$(printf '%s\n' "${smoke_tests[@]#*.}" | paste -sd '|' -)
   build_cluster
-  integration_test -run "${RUN:-^($names)\$}" "${packages[@]}"
+  # These few tests mostly wait.
+  P=${P:-3} integration_test -run "${RUN:-^($names)\$}" "${packages[@]}"
 }
 
 suite_integration() {
@@ -165,12 +164,15 @@ suite_integration() {
 }
 
 suite_scheduling() {
-  use_pinned_kubernetes
-  build_cluster kueue
+  build_cluster
+  build_cluster etcd kueue
 
   integration_test "${scheduling_packages[@]}"
   if [[ -n $(list_tests test/integration/recovery Kueue) ]]; then
     integration_test ./test/integration/recovery -run "${RUN:-Kueue}" -kueue
+  fi
+  if [[ ${TRAINJOB_CLUSTER_KUBERNETES:-} != pinned ]]; then
+    echo "With prebuilt Kubernetes binaries, the tests of native gang scheduling are skipped. K8S=pinned runs them."
   fi
 }
 
@@ -178,8 +180,7 @@ suite_install() {
   build_cluster
   integration_test ./test/integration/deploy
 
-  use_pinned_kubernetes
-  local helm_tests='Helm(Lifecycle|Template)'
+  local helm_tests=HelmLifecycle
   if is_long; then helm_tests=Helm; fi
   cd hack/chart
   go_test -count 1 -run "${RUN:-$helm_tests}" .
@@ -189,7 +190,6 @@ suite_harness() {
   build_cluster
   integration_test ./test/e2e/trainer ./test/util/{builders,cluster,harness,rbac,sdk,slurm,trainerv23}/...
   go_test -count 1 ./hack/demo -commands
-  use_pinned_kubernetes
   go_test -count 1 ./test/performance/...
 }
 
@@ -231,7 +231,8 @@ suite_compat() {
     return 1
   fi
   export TRAINJOB_CLUSTER_JOBSET=${JOBSET:-} TRAINJOB_CLUSTER_KUEUE=${KUEUE:-}
-  use_pinned_kubernetes
+  export TRAINJOB_CLUSTER_KUBERNETES=${TRAINJOB_CLUSTER_KUBERNETES:-pinned}
+  build_cluster
   if [[ -n ${KUEUE:-} ]]; then build_cluster kueue; fi
   race_test -p 1 -count 1 -timeout 30m ./test/integration/{api,stack} ${KUEUE:+./test/integration/kueue}
 }
