@@ -162,6 +162,15 @@ func TestSyncHandler(t *testing.T) {
 		})
 	}
 
+	runWithFixture(t, "does not ignore a TrainJob whose deadline counts from a resume before the first sync", func(t *testing.T, f *fixture) {
+		f.c.DeadlineFrom = trainer.DeadlineFromResume
+		resumed := builders.TrainJob("a", builders.Suspend(false), builders.Deadline(1))
+		resumed.Generation = 2
+		f.Set(torch, resumed)
+		f.Step(time.Minute)
+		f.expectSnapshotCreated(create)
+	})
+
 	runWithFixture(t, "uses only a TrainingRuntime in the TrainJob's namespace", func(t *testing.T, f *fixture) {
 		runtime := builders.TrainingRuntime("torch", builders.TorchSpec(), func(r *trainer.TrainingRuntime) { r.Namespace = "other" })
 		f.Set(torch, runtime, builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "torch")))

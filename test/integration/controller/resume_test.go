@@ -86,7 +86,6 @@ func TestResumeDuringControllerDowntime(t *testing.T) {
 		if resumeTimes[name].Before(last.CreationTimestamp.Time) {
 			t.Errorf("resumeTime of TrainJob %s = %v, want a time after the controller restarted", name, resumeTimes[name])
 		}
-		waitForSnapshotRecorded(t, ns, name, waitForSnapshot(t, ns, name, "", defaultTimeout))
 	}
 	for name, resumed := range resumeTimes {
 		env.WaitForDeadlineExceeded(t, ns, name, resumed.Add(limit))
