@@ -35,11 +35,6 @@ func MainScoped(m *testing.M, options cluster.Options, env *Env, flags ...string
 // MainWithSetup is like Main but calls setup instead of starting the controller.
 func MainWithSetup(m *testing.M, options cluster.Options, env *Env, setup func(context.Context) error) int {
 	ctx := context.Background()
-	// Make the controller's informers panic if a cached object is mutated.
-	if err := os.Setenv("KUBE_CACHE_MUTATION_DETECTOR", "true"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
 	return withControlPlane(ctx, options, env, Start, func() int {
 		if err := setup(ctx); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -86,6 +81,12 @@ const goGCEnv, goMaxProcsEnv = "GOGC=300", "GOMAXPROCS=1"
 
 // withControlPlane starts a control plane, calls run, and stops the control plane.
 func withControlPlane(ctx context.Context, options cluster.Options, env *Env, start startFunc, run func() int) int {
+	// Make the controller's informers panic if a cached object is mutated.
+	if err := os.Setenv("KUBE_CACHE_MUTATION_DETECTOR", "true"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+
 	SetParallelism(defaultParallelism)
 	options.Environment = append(options.Environment, goGCEnv, goMaxProcsEnv)
 	debug.SetGCPercent(300)
