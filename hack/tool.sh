@@ -20,6 +20,10 @@ shift
 
 # Like all other builds, so that the tool and the packages that it loads share the build cache.
 export CGO_ENABLED=0
+# golangci-lint caches its findings by content, but with absolute paths. Exclusions do not match the paths of another
+# checkout, or of this one before it was moved, so each location needs its own cache.
+GOLANGCI_LINT_CACHE=$PWD/.local/golangci-lint/$(cksum <<<"$PWD" | cut -d ' ' -f 1)
+export GOLANGCI_LINT_CACHE
 
 prefix=${TRAINJOB_CLUSTER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/trainjob-controller}/conda/$tool-$version
 if [[ ! -x $prefix/bin/$tool ]] && client=$(command -v micromamba || command -v mamba || command -v conda); then
