@@ -14,6 +14,8 @@ PEER_ERROR_PATTERN = (
     r"Connection closed by peer|gloo.*(Connection reset by peer|Broken pipe|Timed out waiting|Application timeout)"
     r"|ncclRemoteError|remote process exited|collective operation timeout|NCCL communicator was aborted|retrieving ncclUniqueId"
     r"|^(torch.distributed.)?Dist(Network|Store)Error|is killed by signal: Terminated"
+    r"|(failed to pass|timed out in|successfully reached) monitoredBarrier|^RuntimeError: Operation timed out!"
+    r"|failed on another rank|[Aa]nother rank (has )?failed"
 )
 # Matches the exception with which PyTorch passes on that of a data loader worker. The groups are the frames and the error of
 # the last traceback in its message.
@@ -32,7 +34,24 @@ def in_sigterm_handler(entries):
 def is_peer_error(error):
     if in_sigterm_handler(traceback.walk_tb(error.__traceback__)):
         return True
-    return mentions_peer(f"{type(error).__name__}: {error}")
+
+    error, is_own = unwrap_checkpoint_error(error)
+    return not is_own or mentions_peer(f"{type(error).__name__}: {error}")
+
+
+def unwrap_checkpoint_error(error):
+    """Returns the original exception, and whether this process had it. A distributed checkpoint raises one rank's on all ranks."""
+    if type(error).__module__ != "torch.distributed.checkpoint.api":
+        return error, True
+
+    with optional("the report of checkpoint errors"):
+        # The failures are indexed by the ranks in the checkpoint's process group, which only the raising object knows.
+        frame, _ = list(traceback.walk_tb(error.__traceback__))[-1]
+        rank = frame.f_locals["self"].rank
+        is_own = rank in error.failures
+        original, _ = error.failures[rank if is_own else min(error.failures)]
+        return original, is_own
+    return error, True
 
 
 def mentions_peer(text):
@@ -53,14 +72,15 @@ def first_in_chain(error):
 
 def summarize(error, callers=()):
     """Returns one line with the type, message and location of an exception. callers is the stack that has caught it."""
-    kind = type(error)
+    original, _ = unwrap_checkpoint_error(error)
+    kind = type(original)
     name = kind.__qualname__
     if kind.__module__ not in ("builtins", "__main__"):
         name = f"{kind.__module__}.{name}"
 
     if isinstance(error, SyntaxError):  # Its message has the location.
         return describe(name, str(error), [])
-    return describe(name, str(error), raising_frames(error), callers)
+    return describe(name, str(original), raising_frames(error), callers)
 
 
 def describe(name, message, frames, callers=()):
@@ -103,15 +123,23 @@ def shorten(text):
     return re.sub(r"[!-~]*$", "", data[:MAX_ERROR_BYTES].decode(errors="ignore")) + "..."
 
 
-def summarize_pending_error(stack):
-    """Summarizes the exception whose except or finally block the main thread is in. It returns None for none or a peer error."""
+def pending_error():
+    """Returns the exception whose except or finally block the main thread is in, or None."""
     if not hasattr(sys, "_current_exceptions"):  # Before Python 3.10.
         return None
 
+    error = sys._current_exceptions().get(threading.main_thread().ident)
+    if isinstance(error, tuple):  # Before Python 3.12.
+        error = error[1]
+    if isinstance(error, SystemExit) and error.code:
+        error = error.__context__
+    return error if isinstance(error, Exception) else None
+
+
+def summarize_pending_error(stack):
+    """Summarizes the result of pending_error. It returns None for none or a peer error."""
     with optional("the report of pending exceptions"):
-        error = sys._current_exceptions().get(threading.main_thread().ident)
-        if isinstance(error, tuple):  # Before Python 3.12.
-            error = error[1]
-        if isinstance(error, Exception) and not is_peer_error(error):
+        error = pending_error()
+        if error is not None and not is_peer_error(error):
             return summarize(error, stack)
     return None

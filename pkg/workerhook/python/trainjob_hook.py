@@ -12,6 +12,7 @@ import sys
 import time
 import traceback
 
+from trainjob_cleanup import CleanupWatcher
 from trainjob_errors import first_in_chain, is_peer_error, mentions_peer, summarize
 from trainjob_exit import watch_exit_calls, watch_raised_exits
 from trainjob_logged import LoggedErrors
@@ -112,6 +113,8 @@ class Hook:
         self.output.leave()
         self.watcher.close()
         self.output.withdraw(self.rank)  # This process does not hang, and the container may continue with another command.
+        if self.exception_seen:
+            self.watcher.limit_shutdown()
 
 
 def install():
@@ -126,6 +129,8 @@ def install():
         watch_raised_exits(hook.record_exit)
     with optional("the report of logged exceptions"):
         hook.logged_errors.watch()
+    with optional("the report of exceptions during cleanup"):
+        start_hidden_thread(CleanupWatcher(hook.rank, hook.output).run)
     with optional("the stack of a native crash"):
         if not faulthandler.is_enabled():
             faulthandler.enable(all_threads=True)  # A native thread, such as NCCL's watchdog, has no stack of its own.

@@ -106,7 +106,7 @@ class TerminationLog:
 
         summary = summary.encode(errors="replace")[:MAX_SUMMARY_BYTES].decode(errors="ignore")
         if current.get("kind") == header["kind"] and header["kind"] in (EXCEPTION, EXIT):
-            self._mark_if_same(current, summary)
+            header = {**header, "multipleRanks": self._mark_if_same(current, header["rank"], summary) or None}
         if current and not replaces(header, current):
             return
         if header["kind"] in (PEER_ERROR, EXIT) and self._absent_siblings() > 0:
@@ -118,7 +118,7 @@ class TerminationLog:
     def withdraw(self, suspect=None):
         """Removes a result that is not final. If suspect is a rank, it removes only a result that names that process."""
         header = self._header()
-        if header and "time" not in header and suspect in (None, header.get("rank")):
+        if header and not is_final(header) and suspect in (None, header.get("rank")):
             os.ftruncate(self.fd, 0)
 
     def stop_recorded(self):
@@ -156,12 +156,16 @@ class TerminationLog:
         os.pwrite(self.fd, data, 0)
         os.ftruncate(self.fd, len(data))
 
-    def _mark_if_same(self, current_header, summary):
-        """If the current result is the same error, notes that its rank was only the first to have it."""
+    def _mark_if_same(self, current_header, rank, summary):
+        """If another rank has recorded the same error, notes that it was only the first to have it, and returns True."""
         content = os.pread(self.fd, os.fstat(self.fd).st_size, 0).decode(errors="ignore")
         _, current_summary, details = content.split("\n", 2)
-        if without_values(current_summary) == without_values(summary):
-            self._write({**current_header, "multipleRanks": True}, current_summary, details)
+        from_another_rank = current_header["rank"] != rank or "multipleRanks" in current_header
+        if not from_another_rank or without_values(current_summary) != without_values(summary):
+            return False
+
+        self._write({**current_header, "multipleRanks": True}, current_summary, details)
+        return True
 
     def _absent_siblings(self):
         """Returns the number of other workers in the pod that have not started, are exiting or have exited."""
@@ -187,10 +191,14 @@ def last_lines(text, max_bytes):
     return data.decode()
 
 
+def is_final(header):
+    return "time" in header and "provisional" not in header
+
+
 def replaces(new, current):
-    """Reports whether a new result explains the failure better than the current one. A result with a time is final."""
+    """Reports whether a new result explains the failure better than the current one."""
     if new["kind"] == PEER_ERROR:
         return False
     if new["kind"] == EXCEPTION and current["kind"] == EXIT:
         return True  # A process can tell the others to exit before it raises its exception.
-    return current["kind"] == PEER_ERROR or "time" not in current
+    return current["kind"] == PEER_ERROR or not is_final(current)

@@ -21,8 +21,12 @@ def to_frames(entries):
     return [Frame(frame.f_code.co_filename, line, frame.f_code.co_name) for frame, line in entries]
 
 
+def main_frame():
+    return sys._current_frames()[threading.main_thread().ident]
+
+
 def main_stack():
-    return to_frames(traceback.walk_stack(sys._current_frames()[threading.main_thread().ident]))
+    return to_frames(traceback.walk_stack(main_frame()))
 
 
 def origin(frame):

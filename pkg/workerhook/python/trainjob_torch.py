@@ -8,16 +8,17 @@ import os
 import pickle
 import sys
 
-from trainjob_stack import Frame
+from trainjob_stack import Frame, main_frame
 
 STORE_TIMEOUT_SECONDS = 5
 
 # An operation that has not finished. group is the name of its process group, which is the same in all ranks. number counts
-# the collectives of that group from 1, and is None for a send or receive.
+# the collectives of that group from 1, and is None for a send, a receive or a monitored barrier.
 Operation = collections.namedtuple("Operation", "group number name")
 
 # The hook treats init_process_group as the collective that precedes all others in the default group.
 INIT = Operation(group="0", number=0, name="init_process_group")
+MONITORED_BARRIER = "monitored_barrier"
 
 
 def distributed():
@@ -33,6 +34,12 @@ def is_imported():
 def has_called_init():
     """Reports whether the script has reached init_process_group, which counts the group before it waits for the other ranks."""
     return distributed().distributed_c10d._world.group_count > 0
+
+
+def is_destroyed():
+    """Reports whether the script has destroyed the default process group, and has not begun to create another one."""
+    has_initialized = distributed().distributed_c10d._default_pg_init_method is not None
+    return has_initialized and not has_called_init()
 
 
 def groups():
@@ -93,11 +100,20 @@ def read_counters():
     if not distributed().is_initialized():
         return {INIT: has_called_init()}
 
-    return {
+    counters = {
         (name, pg_id): counters_of(status)
         for name, dump in read_flight_recorders(with_entries=False).items()
         for pg_id, status in dump["pg_status"].items()
     }
+    if started := count_gloo_operations():
+        counters["gloo", "all groups"] = started
+    return counters
+
+
+def count_gloo_operations():
+    """Returns the number of operations that Gloo has started. Unlike its flight recorder, this includes sends and receives."""
+    implementations = [group._get_backend(device) for group in groups().values() for device in group._device_types]
+    return sum(backend._get_sequence_number_for_group() for backend in implementations if backend.name() == "gloo")
 
 
 def counters_of(status):
@@ -131,9 +147,19 @@ def read_operations():
             if enqueued != completed and entry["retired"] is False and entry["state"] != "completed":
                 unfinished.append(entry)
     if not unfinished:
-        return joined, None
+        return joined, read_monitored_barrier()
 
     return joined, operation_of(min(unfinished, key=lambda entry: (entry["is_p2p"], entry["time_created_ns"])))
+
+
+def read_monitored_barrier():
+    """Returns the Operation of the monitored barrier that the main thread is in, or None. No flight recorder shows it."""
+    frame = main_frame()
+    if frame.f_code.co_name != MONITORED_BARRIER or frame.f_globals is not vars(distributed().distributed_c10d):
+        return None
+
+    group = frame.f_locals["group"] or distributed().group.WORLD
+    return Operation(group.group_name, None, MONITORED_BARRIER)
 
 
 def operation_of(entry):

@@ -106,6 +106,12 @@ class Watcher:
         for lock in list(self.running.values()):
             lock.acquire(timeout=3 * trainjob_torch.STORE_TIMEOUT_SECONDS)
 
+    def limit_shutdown(self):
+        """Enforces the deadline after the threads have ended. PyTorch's destructors wait for the unfinished collectives."""
+        if math.isfinite(self.deadline):
+            signal.signal(signal.SIGALRM, signal.SIG_DFL)
+            signal.alarm(int(self.deadline))
+
     def monitor(self):
         last_poll = time.monotonic()
         try:
@@ -127,7 +133,7 @@ class Watcher:
 
         counters = self.read_counters()
         # A process that the hook cannot see may be training, so it counts as advancing.
-        if counters is None or counters != self.counters:
+        if counters is None or counters != self.counters or self.has_left_monitored_barrier():
             self.note_progress(counters)
             self.share_progress()
             return
@@ -144,6 +150,11 @@ class Watcher:
                 self.start_thread("hang diagnosis", self.exchange)
         elif self.is_overdue(grace_seconds=3 * self.round_seconds):
             self.stop_alone()
+
+    def has_left_monitored_barrier(self):
+        """No counter changes when a monitored barrier ends."""
+        was_waiting = self.waiting and self.waiting.name == trainjob_torch.MONITORED_BARRIER
+        return was_waiting and not trainjob_torch.read_monitored_barrier()
 
     def read_counters(self):
         """Returns the counters, or None if any are unreadable. It logs what is watched once a collective has been recorded."""
@@ -193,8 +204,9 @@ class Watcher:
 
     def is_overdue(self, grace_seconds=0):
         """Reports whether this process is waiting, and no process has advanced for the deadline. Every stop requires this."""
-        if self.waiting == trainjob_torch.INIT:
-            return False  # Rank 0 often downloads data first, and the call has its own timeout.
+        waiting = self.waiting
+        if waiting and waiting.name in (trainjob_torch.INIT.name, trainjob_torch.MONITORED_BARRIER):
+            return False  # Rank 0 often downloads data first, and these calls have their own timeouts.
         return self.has_waited(self.peer_advanced_at + self.deadline + grace_seconds)
 
     def withdraw(self):

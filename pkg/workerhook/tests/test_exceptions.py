@@ -87,6 +87,35 @@ class ExceptionTest(TrainingTestCase):
         self.expect_result(0, kind="Exception", rank=1, error="AssertionError")
 
     @on_demand
+    def test_exception_during_cleanup_is_withdrawn_if_the_script_recovers(self):
+        script = """
+            try:
+                raise ValueError("bad batch")
+            except ValueError:
+                dist.destroy_process_group()
+                while not os.path.exists("recover"): time.sleep(0.1)
+            time.sleep(3600)
+            """
+        self.start(script, pods=1, processes=1)
+        self.wait_for("the exception", lambda: self.pods[0].result)
+        self.expect_result(0, kind="Exception", error="ValueError: bad batch", provisional=True)
+        (self.directory / "recover").touch()
+        self.wait_for("the withdrawal", lambda: not self.pods[0].result)
+
+    @on_demand
+    def test_exception_during_cleanup_becomes_final(self):
+        script = """
+            try:
+                raise ValueError("bad batch")
+            finally:
+                dist.destroy_process_group()
+                while not os.path.getsize(os.environ["TRAINJOB_TERMINATION_LOG"]): time.sleep(0.1)
+            """
+        self.start(script, pods=1, processes=1)
+        self.expect_failure()
+        self.expect_result(0, kind="Exception", error="ValueError: bad batch", provisional=None, multipleRanks=None)
+
+    @on_demand
     def test_script_with_its_own_excepthook(self):
         self.start("\n    sys.excepthook = lambda *_: print('own hook')" + RAISE_ON.format(1), pods=1)
         self.expect_failure()

@@ -281,6 +281,15 @@ class NeverStoppedTest(TrainingTestCase):
         self.assertIn("rank 0 has not joined all_reduce", self.pods[0].log)
 
     @on_demand
+    def test_pause_before_a_monitored_barrier_is_withdrawn(self):
+        script = "while rank == 0 and not os.path.exists('go'): time.sleep(0.1)\ndist.monitored_barrier()\ntime.sleep(3600)"
+        self.start(script, processes=1, deadline=DEADLINE)
+        self.wait_for("the diagnosis", lambda: all(pod.result for pod in self.pods))
+        self.expect_result(1, kind="Hang", rank=0)
+        (self.directory / "go").touch()
+        self.wait_for("the withdrawal", lambda: not any(pod.result for pod in self.pods))
+
+    @on_demand
     def test_pause_at_the_end_of_the_script_is_withdrawn(self):
         script = "while rank == 0 and not os.path.getsize(os.environ['TRAINJOB_TERMINATION_LOG']): time.sleep(0.1)\ndist.barrier()"
         self.start(script, pods=1, deadline=30)
