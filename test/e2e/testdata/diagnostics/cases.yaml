@@ -585,6 +585,358 @@
       except SystemExit as error:
           assert error.code == 2
 
+# Cleanup, checkpoints, and less common ways to communicate or wait.
+
+- name: SkipsBatchOnOneRank
+  source: https://github.com/NVIDIA-NeMo/Automodel/pull/2468
+  script: accelerate
+  insert:
+    step: |
+      if accelerator.process_index == 2 and step == 3:
+          inputs = inputs / 0
+      if not inputs.isfinite().all():
+          continue
+  want: {rank: 2, text: Hang, line: wait_for_everyone}
+
+- name: PrefetchThreadDies
+  source: https://github.com/RadarML/red-rover/issues/23
+  script: plain
+  insert:
+    module: |
+      import json, queue, threading
+      def prefetch(loader):
+          batches = queue.Queue(2)
+          def produce():
+              for index, batch in enumerate(loader):
+                  json.loads("" if (rank, index) == (1, 4) else "{}")
+                  batches.put(batch)
+              batches.put(None)
+          threading.Thread(target=produce, daemon=True).start()
+          while (batch := batches.get()) is not None:  # fault
+              yield batch
+    setup: loader = prefetch(loader)
+  want: {rank: 1, text: Hang}
+
+- name: StorageResetsConnection
+  source: https://github.com/Megvii-BaseDetection/YOLOX/issues/1249
+  script: hydra
+  insert:
+    batch: |
+      if rank == 2 and step == 3:
+          import socket, struct, threading, urllib.request
+          server = socket.create_server(("127.0.0.1", 0))
+          def reset():
+              connection, _ = server.accept()
+              connection.recv(4096)
+              connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+              connection.close()
+          threading.Thread(target=reset).start()
+          urllib.request.urlopen(f"http://127.0.0.1:{server.getsockname()[1]}/shard-17.tar")  # fault
+  want: {rank: 2, text: ConnectionResetError}
+
+- name: DistributedCheckpointDiskFull
+  source: https://github.com/ByteDance-Seed/VeOmni/pull/1181
+  script: fsdp2
+  processes: 1
+  insert:
+    step: |
+      if step == 3:
+          import torch.distributed.checkpoint as dcp
+          if rank == 1:
+              os.makedirs("checkpoint", exist_ok=True)
+              os.symlink("/dev/full", "checkpoint/__1_0.distcp")
+          dcp.save(model.state_dict(), checkpoint_id="checkpoint")  # fault
+  want: {rank: 1, text: No space left}
+
+- name: LightningSaveOnRankZero
+  source: https://github.com/Lightning-AI/pytorch-lightning/issues/19045
+  script: lightning
+  insert:
+    methods: |
+      def on_train_batch_end(self, outputs, batch, step):
+          if self.trainer.is_global_zero and step == 3:
+              self.trainer.save_checkpoint("latest.ckpt")  # fault
+  want: {rank: 0, text: Hang}
+
+- name: TransformersResumeWithoutSharedDisk
+  source: https://github.com/axolotl-ai-cloud/axolotl/issues/884
+  script: transformers
+  processes: 1
+  insert:
+    setup: args.output_dir = f"disk{rank}"
+    end: |
+      trainer.args.num_train_epochs = 2
+      trainer.train(resume_from_checkpoint=f"disk{rank}/checkpoint-16")  # fault
+  want: {rank: 1, text: checkpoint}
+
+- name: HybridShardingStalledSubprocess
+  source: https://github.com/pytorch/torchtitan/issues/3065
+  script: fsdp2
+  insert:
+    step: |
+      if step == 0:
+          mesh = dist.init_device_mesh("cpu", (2, 2), mesh_dim_names=("replicate", "shard"))
+          model = Model()
+          for module in *model.blocks, model:
+              fully_shard(module, mesh=mesh)
+          optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
+      if rank == 3 and step == 4:
+          import subprocess
+          subprocess.run(["sleep", "3600"], check=True)  # fault
+  want: {rank: 3, text: Hang}
+
+- name: FSDP2SkipsLayerOnOneRank
+  source: https://github.com/pytorch/torchtitan/pull/4777
+  script: fsdp2
+  insert:
+    forward: |
+      if rank == 1 and step == 3:
+          break
+  want: {rank: 1, text: Hang, line: .backward()}
+
+- name: RegularExpressionBacktracks
+  source: https://github.com/python/cpython/issues/125814
+  script: plain
+  insert:
+    step: |
+      import re
+      completion = "a" * 60 + "!" if (rank, step) == (2, 3) else "the answer"
+      reward = bool(re.match(r"^(\w+\s?)+$", completion))  # fault
+  want: {rank: 2, text: Hang}
+  knownMiss: a process that holds the GIL cannot report its line
+
+- name: TruncatedMemoryMap
+  source: https://github.com/clemsgrs/slide2vec/pull/22
+  script: hydra
+  processes: 1
+  insert:
+    batch: |
+      import numpy
+      tokens = numpy.memmap(f"tokens{rank}.bin", mode="w+", shape=(1 << 16,))
+      if rank == 1 and step == 3:
+          os.truncate("tokens1.bin", 0)
+      tokens[8192:].sum()  # fault
+  want: {rank: 1, text: SIGBUS}
+
+- name: PrintsErrorCleansUpAndExits
+  source: https://github.com/wandb/examples/issues/88
+  script: plain
+  insert:
+    module: |
+      def main(train=main):
+          try:
+              train()
+          except Exception as error:
+              print(f"Training failed: {error}")
+              sys.exit(1)
+          finally:
+              dist.destroy_process_group()
+              if rank == 0:
+                  time.sleep(15)  # wandb.finish()
+    step: |
+      if rank == 0 and step == 3:
+          print(loss.numpy())  # fault
+  want: {rank: 0, text: "Can't call numpy()"}
+
+- name: LightningStepReturnsNone
+  source: https://github.com/Lightning-AI/pytorch-lightning/pull/5359
+  script: lightning
+  processes: 1
+  insert:
+    step: |
+      if self.global_rank == 1 and step == 3:
+          return None
+  want: {rank: 1, text: returning None, line: trainer.fit}
+
+- name: PointToPointBesideBarrier
+  script: plain
+  insert:
+    end: |
+      # Two pipeline stages generate samples while the other replica waits.
+      token = torch.zeros(1)
+      for _ in range(60 if rank < 2 else 0):
+          time.sleep(1)
+          dist.send(token, 1) if rank == 0 else dist.recv(token, 0)
+      dist.barrier()
+
+- name: SecondProcessGroup
+  script: plain
+  processes: 1
+  insert:
+    end: |
+      dist.barrier()
+      dist.destroy_process_group()
+      dist.init_process_group("gloo", init_method="file:///shared/stage2", rank=rank, world_size=2)
+      for _ in range(7):
+          time.sleep(8 * rank)
+          dist.all_reduce(model.weight.data)
+
+- name: AlarmsPoolsAndThreadExits
+  script: hydra
+  processes: 1
+  insert:
+    end: |
+      import logging, multiprocessing, signal, sys, threading
+      def timeout(*_):
+          raise TimeoutError("the reward function timed out")
+      signal.signal(signal.SIGALRM, timeout)
+      signal.alarm(1)
+      try:
+          time.sleep(100)
+      except TimeoutError:
+          logging.exception("Skipping the sample")
+      for target, args in (sys.exit, [3]), (os._exit, [4]), (os.abort, []):
+          sandbox = multiprocessing.Process(target=target, args=args)
+          sandbox.start()
+          sandbox.join()
+          model.module.layers[0].bias.data += sandbox.exitcode
+      threading.Thread(target=sys.exit, args=[1]).start()
+      # Wait for the uploads.
+      for thread in threading.enumerate():
+          if thread is not threading.current_thread():
+              thread.join()
+
+- name: CaughtTimeoutOnSideGroup
+  script: plain
+  processes: 1
+  insert:
+    end: |
+      import datetime
+      metrics = dist.new_group(timeout=datetime.timedelta(seconds=5))
+      if rank == 0:
+          try:
+              dist.all_reduce(torch.ones(1), group=metrics)
+          except RuntimeError as error:
+              print("Skipping the metrics:", error)
+      dist.barrier()
+      time.sleep(58)  # Each rank evaluates its shard.
+      dist.barrier()
+
+- name: UnevenEvaluation
+  script: accelerate
+  processes: 1
+  insert:
+    step: |
+      if step == 3:
+          # Both ranks generate for longer than the deadline, and one waits only 15 seconds for the other.
+          time.sleep(45 + 15 * accelerator.process_index)
+          accelerator.gather_for_metrics(labels)
+
+- name: SlowCleanupUnderHydra
+  script: hydra
+  insert:
+    step: |
+      try:
+          assert (rank, step) != (0, 3), "the batch is empty"  # fault
+      except Exception:
+          dist.destroy_process_group()
+          time.sleep(3)
+          raise
+  want: {rank: 0, text: the batch is empty}
+
+- name: ShortCleanupInFinally
+  script: plain
+  insert:
+    module: |
+      def main(train=main):
+          try:
+              train()
+          finally:
+              dist.destroy_process_group()
+              if rank == 0:
+                  time.sleep(3)
+    step: |
+      assert (rank, step) != (0, 3), "the batch is empty"  # fault
+  want: {rank: 0, text: the batch is empty}
+
+- name: MonitoredBarrier
+  script: plain
+  insert:
+    step: |
+      import datetime
+      if rank == 2 and step == 3:
+          time.sleep(3600)  # fault
+      dist.monitored_barrier(timeout=datetime.timedelta(seconds=30), wait_all_ranks=True)
+  want: {rank: 2}
+
+- name: OwnStepTimeout
+  script: plain
+  processes: 1
+  insert:
+    step: |
+      import datetime
+      if rank == 1 and step == 3:
+          time.sleep(3600)  # fault
+      dist.barrier(async_op=True).wait(datetime.timedelta(seconds=33))
+  want: {rank: 1}
+
+- name: GatherWithShortLastBatch
+  script: plain
+  insert:
+    end: |
+      predictions = torch.zeros(2 if rank == 3 else 4)
+      dist.all_gather([torch.zeros_like(predictions) for _ in range(4)], predictions)  # fault
+      dist.barrier()
+  want: {rank: 3}
+
+- name: OneRankSharesItsError
+  script: plain
+  insert:
+    step: |
+      failed = torch.tensor(float((rank, step) == (2, 3)))
+      dist.all_reduce(failed)
+      assert (rank, step) != (2, 3), "the batch is empty"  # fault
+      if failed:
+          raise RuntimeError("another rank has failed")
+  want: {rank: 2, text: the batch is empty}
+
+- name: DownloadBeforeMonitoredBarrier
+  script: plain
+  processes: 1
+  insert:
+    setup: |
+      if rank == 0:
+          time.sleep(65)
+      dist.monitored_barrier()
+
+- name: EarlyStoppingWithSlowCleanup
+  script: plain
+  processes: 1
+  insert:
+    end: |
+      try:
+          raise StopIteration("the loss has converged")
+      except StopIteration:
+          data.print_result(model.parameters())
+          dist.barrier()
+          dist.destroy_process_group()
+          time.sleep(5)
+          return
+
+- name: NewProcessGroupAfterAnError
+  script: plain
+  processes: 1
+  insert:
+    setup: |
+      try:
+          raise MemoryError("the batch is too large")
+      except MemoryError:
+          dist.barrier()
+          dist.destroy_process_group()
+          time.sleep(2)
+          dist.init_process_group("gloo", init_method=f"file://{os.getcwd()}/retry", rank=rank, world_size=2)
+
+- name: NoCheckpointToResumeFrom
+  script: plain
+  processes: 1
+  insert:
+    setup: |
+      import traceback, torch.distributed.checkpoint as dcp
+      try:
+          dcp.load(model.state_dict(), checkpoint_id="checkpoint")
+      except dcp.CheckpointException:
+          traceback.print_exc()
+
 # The documented exceptions, which do not count.
 
 - name: TorchrunNoPython
@@ -623,4 +975,21 @@
     step: |
       if rank == 0 and step == 3:
           time.sleep(120)
+  want: {text: Hang at}
+
+- name: OverlappedAllReduce
+  exception: no rank advances for the whole deadline
+  script: plain
+  processes: 1
+  insert:
+    end: |
+      # Local SGD: the outer all_reduce overlaps with local steps, and no process ever blocks for long.
+      outer = model.weight.data.clone()
+      for local_step in range(62):
+          if local_step == 58 * rank:
+              work = dist.all_reduce(outer, async_op=True)
+          model(inputs).sum().backward()
+          time.sleep(1)
+      work.wait()
+      model.weight.data = outer
   want: {text: Hang at}
