@@ -15,7 +15,7 @@ PEER_ERROR_PATTERN = (
     r"|ncclRemoteError|remote process exited|collective operation timeout|NCCL communicator was aborted|retrieving ncclUniqueId"
     r"|^(torch.distributed.)?Dist(Network|Store)Error|is killed by signal: Terminated"
     r"|(failed to pass|timed out in|successfully reached) monitoredBarrier|^RuntimeError: Operation timed out!"
-    r"|failed on another rank|[Aa]nother rank (has )?failed"
+    r"|failed on another rank|: [Aa]nother rank (has )?failed"
 )
 # Matches the exception with which PyTorch passes on that of a data loader worker. The groups are the frames and the error of
 # the last traceback in its message.
@@ -34,14 +34,17 @@ def in_sigterm_handler(entries):
 def is_peer_error(error):
     if in_sigterm_handler(traceback.walk_tb(error.__traceback__)):
         return True
+    return mentions_peer(f"{type(error).__name__}: {error}")
 
-    error, is_own = unwrap_checkpoint_error(error)
-    return not is_own or mentions_peer(f"{type(error).__name__}: {error}")
+
+def is_checkpoint_error(error):
+    """Matches CheckpointException, which does not derive from Exception."""
+    return type(error).__module__ == "torch.distributed.checkpoint.api"
 
 
 def unwrap_checkpoint_error(error):
     """Returns the original exception, and whether this process had it. A distributed checkpoint raises one rank's on all ranks."""
-    if type(error).__module__ != "torch.distributed.checkpoint.api":
+    if not is_checkpoint_error(error):
         return error, True
 
     with optional("the report of checkpoint errors"):
@@ -133,7 +136,7 @@ def pending_error():
         error = error[1]
     if isinstance(error, SystemExit) and error.code:
         error = error.__context__
-    return error if isinstance(error, Exception) else None
+    return error if isinstance(error, Exception) or is_checkpoint_error(error) else None
 
 
 def summarize_pending_error(stack):

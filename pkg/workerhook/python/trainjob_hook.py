@@ -12,22 +12,29 @@ import sys
 import time
 import traceback
 
-from trainjob_cleanup import CleanupWatcher
-from trainjob_errors import first_in_chain, is_peer_error, mentions_peer, summarize
+import trainjob_torch
+from trainjob_errors import first_in_chain, is_peer_error, mentions_peer, pending_error, summarize, unwrap_checkpoint_error
 from trainjob_exit import watch_exit_calls, watch_raised_exits
 from trainjob_logged import LoggedErrors
 from trainjob_output import EXCEPTION, EXIT, PEER_ERROR, TerminationLog, log, optional
 from trainjob_sampler import Server
-from trainjob_stack import format_stack
+from trainjob_stack import format_stack, main_stack
 from trainjob_watcher import Watcher, start_hidden_thread
 
 # A worker can close its connections shortly before it records its exception or exits, so its peers notice first.
 SIBLING_EXIT_SECONDS = 0.5
+CLEANUP_POLL_SECONDS = SIBLING_EXIT_SECONDS / 2
 
 INTERPRETER_NOTE = (
     f"The interpreter is {sys.executable}. If your image or launch script selects another one with PYTHON_EXEC, "
     "the worker hook has overridden it: set TRAINJOB_WORKER_HOOK=Disabled in spec.trainer.env."
 )
+
+
+def has_uncaught_exception():
+    """Reports whether an exception has ended the script. Embedded consoles also set sys.last_traceback, and then continue."""
+    outermost = getattr(sys, "last_traceback", None)
+    return outermost is not None and outermost.tb_frame.f_back is None
 
 
 class Hook:
@@ -41,6 +48,7 @@ class Hook:
         self.watcher = Watcher(env, self.output)
         self.previous_excepthook = sys.excepthook
         self.exception_seen = False
+        self.error_exit_seen = False
         self.logged_errors = LoggedErrors()
 
     def excepthook(self, kind, error, stack):
@@ -50,6 +58,8 @@ class Hook:
             self.record_exception(error)
 
     def record_exit(self, call):
+        self.error_exit_seen = True
+
         # Wrappers such as Hydra print the exception and exit, and so does a script's own excepthook.
         error = call.handled or getattr(sys, "last_value", None)
         if isinstance(error, Exception):
@@ -80,19 +90,44 @@ class Hook:
         self.exception_seen = True
 
         with optional("the exception report"):
-            kind = EXCEPTION
-            first = first_in_chain(error)
-            # A process that was waiting for another one did not fail because of an exception that it was handling.
-            if is_peer_error(first) or (is_peer_error(error) and self.waits_for_peer()):
-                kind = PEER_ERROR
-            elif is_peer_error(error):
-                error = first  # A collective in an except or finally block must not hide the cause.
+            self.record(*self.describe_exception(error, callers))
 
-            details = traceback.format_exception(type(error), error, error.__traceback__)
-            if isinstance(error, ModuleNotFoundError):
-                log(INTERPRETER_NOTE)
-                details.append(INTERPRETER_NOTE)
-            self.record(kind, summarize(error, callers), "".join(details))
+    def describe_exception(self, error, callers):
+        """Returns the kind, the summary and the details of its result."""
+        first = first_in_chain(error)
+        _, is_own = unwrap_checkpoint_error(error)
+        # A process that was waiting for another one did not fail because of an exception that it was handling.
+        failed_while_waiting = is_peer_error(error) and self.waits_for_peer()
+
+        kind = EXCEPTION
+        if is_peer_error(first) or failed_while_waiting or not is_own:
+            kind = PEER_ERROR
+        elif is_peer_error(error):
+            error = first  # A collective in an except or finally block must not hide the cause.
+
+        details = traceback.format_exception(type(error), error, error.__traceback__)
+        if isinstance(error, ModuleNotFoundError):
+            log(INTERPRETER_NOTE)
+            details.append(INTERPRETER_NOTE)
+        return kind, summarize(error, callers), "".join(details)
+
+    def watch_cleanup(self):
+        """Records the exception whose except or finally block has destroyed the process group, once a sibling fails for that.
+
+        torchrun is then about to stop this process, so the exception may never reach the other hooks.
+        """
+        with optional("the report of exceptions during cleanup"):
+            while not self.has_disconnected_sibling():
+                time.sleep(CLEANUP_POLL_SECONDS)
+
+            error = pending_error()
+            if error is not None and not self.exception_seen:
+                kind, summary, details = self.describe_exception(error, main_stack())
+                if kind == EXCEPTION:
+                    self.record(kind, summary, details)
+
+    def has_disconnected_sibling(self):
+        return trainjob_torch.is_imported() and trainjob_torch.is_destroyed() and self.output.only_siblings_have_peer_errors()
 
     def waits_for_peer(self):
         return self.watcher.suspect() not in (None, self.rank)
@@ -100,6 +135,7 @@ class Hook:
     def record(self, kind, summary, details):
         header = {"kind": kind, "rank": self.rank, "time": int(time.time())}
         if kind == PEER_ERROR:
+            self.output.announce_peer_error()
             time.sleep(SIBLING_EXIT_SECONDS)
             if self.watcher.confirm_hang():
                 return
@@ -113,8 +149,8 @@ class Hook:
         self.output.leave()
         self.watcher.close()
         self.output.withdraw(self.rank)  # This process does not hang, and the container may continue with another command.
-        if self.exception_seen:
-            self.watcher.limit_shutdown()
+        if self.error_exit_seen or has_uncaught_exception():
+            self.watcher.limit_shutdown()  # This process may have been the only one that was waiting.
 
 
 def install():
@@ -130,7 +166,7 @@ def install():
     with optional("the report of logged exceptions"):
         hook.logged_errors.watch()
     with optional("the report of exceptions during cleanup"):
-        start_hidden_thread(CleanupWatcher(hook.rank, hook.output).run)
+        start_hidden_thread(hook.watch_cleanup)
     with optional("the stack of a native crash"):
         if not faulthandler.is_enabled():
             faulthandler.enable(all_threads=True)  # A native thread, such as NCCL's watchdog, has no stack of its own.

@@ -70,15 +70,17 @@ class TerminationLog:
     """The termination message, which all workers in the pod share.
 
     The workers coordinate through POSIX locks on the file, which need no other writable path and end with their process.
-    Byte 0 guards the content. Each running worker holds the byte at 1 + its local rank. The worker that has logged a topic
-    holds one of the bytes after those.
+    Byte 0 guards the content. Each running worker holds the byte at 1 + its local rank. The workers that have a peer error
+    share the next byte. The worker that has logged a topic holds one of the bytes after that.
     """
 
     def __init__(self, path, local_rank, local_size):
         self.thread_lock = threading.Lock()
         self.own_byte = 1 + local_rank
         self.sibling_bytes = [1 + rank for rank in range(local_size) if rank != local_rank]
-        self.first_topic_byte = 1 + local_size
+        self.peer_error_byte = 1 + local_size
+        self.has_peer_error = False
+        self.first_topic_byte = 2 + local_size
         self.logged_topics = set()
         self.usable = False
         with optional("the termination message"):
@@ -98,6 +100,15 @@ class TerminationLog:
         fcntl.lockf(self.fd, fcntl.LOCK_UN, 1, self.own_byte)
 
     @exclusive
+    def announce_peer_error(self):
+        self.has_peer_error = True
+        fcntl.lockf(self.fd, fcntl.LOCK_SH | fcntl.LOCK_NB, 1, self.peer_error_byte)
+
+    @exclusive
+    def only_siblings_have_peer_errors(self):
+        return not self.has_peer_error and not self._is_free(self.peer_error_byte)
+
+    @exclusive
     def record(self, header, summary, details):
         """Writes a result, unless the file has a better one or a message from the script."""
         current = self._header()
@@ -105,8 +116,8 @@ class TerminationLog:
             return
 
         summary = summary.encode(errors="replace")[:MAX_SUMMARY_BYTES].decode(errors="ignore")
-        if current.get("kind") == header["kind"] and header["kind"] in (EXCEPTION, EXIT):
-            header = {**header, "multipleRanks": self._mark_if_same(current, header["rank"], summary) or None}
+        if current.get("kind") == header["kind"] and header["kind"] in (EXCEPTION, EXIT) and current["rank"] != header["rank"]:
+            self._mark_if_same(current, summary)
         if current and not replaces(header, current):
             return
         if header["kind"] in (PEER_ERROR, EXIT) and self._absent_siblings() > 0:
@@ -118,7 +129,7 @@ class TerminationLog:
     def withdraw(self, suspect=None):
         """Removes a result that is not final. If suspect is a rank, it removes only a result that names that process."""
         header = self._header()
-        if header and not is_final(header) and suspect in (None, header.get("rank")):
+        if header and "time" not in header and suspect in (None, header.get("rank")):
             os.ftruncate(self.fd, 0)
 
     def stop_recorded(self):
@@ -156,26 +167,24 @@ class TerminationLog:
         os.pwrite(self.fd, data, 0)
         os.ftruncate(self.fd, len(data))
 
-    def _mark_if_same(self, current_header, rank, summary):
-        """If another rank has recorded the same error, notes that it was only the first to have it, and returns True."""
+    def _mark_if_same(self, current_header, summary):
+        """If the current result is the same error, notes that its rank was only the first to have it."""
         content = os.pread(self.fd, os.fstat(self.fd).st_size, 0).decode(errors="ignore")
         _, current_summary, details = content.split("\n", 2)
-        from_another_rank = current_header["rank"] != rank or "multipleRanks" in current_header
-        if not from_another_rank or without_values(current_summary) != without_values(summary):
-            return False
-
-        self._write({**current_header, "multipleRanks": True}, current_summary, details)
-        return True
+        if without_values(current_summary) == without_values(summary):
+            self._write({**current_header, "multipleRanks": True}, current_summary, details)
 
     def _absent_siblings(self):
         """Returns the number of other workers in the pod that have not started, are exiting or have exited."""
-        absent = 0
-        for byte in self.sibling_bytes:
-            with contextlib.suppress(BlockingIOError, PermissionError):
-                fcntl.lockf(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
-                fcntl.lockf(self.fd, fcntl.LOCK_UN, 1, byte)
-                absent += 1
-        return absent
+        return sum(self._is_free(byte) for byte in self.sibling_bytes)
+
+    def _is_free(self, byte):
+        """Reports whether no other worker holds a byte. It releases this worker's own lock on it."""
+        with contextlib.suppress(BlockingIOError, PermissionError):
+            fcntl.lockf(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
+            fcntl.lockf(self.fd, fcntl.LOCK_UN, 1, byte)
+            return True
+        return False
 
 
 def without_values(summary):
@@ -191,14 +200,10 @@ def last_lines(text, max_bytes):
     return data.decode()
 
 
-def is_final(header):
-    return "time" in header and "provisional" not in header
-
-
 def replaces(new, current):
-    """Reports whether a new result explains the failure better than the current one."""
+    """Reports whether a new result explains the failure better than the current one. A result with a time is final."""
     if new["kind"] == PEER_ERROR:
         return False
     if new["kind"] == EXCEPTION and current["kind"] == EXIT:
         return True  # A process can tell the others to exit before it raises its exception.
-    return current["kind"] == PEER_ERROR or not is_final(current)
+    return current["kind"] == PEER_ERROR or "time" not in current

@@ -36,7 +36,7 @@ timeout = datetime.timedelta(seconds=int(os.environ.get("COLLECTIVE_TIMEOUT", 18
 dist.init_process_group("gloo", timeout=timeout)
 rank, tensor = dist.get_rank(), torch.ones(4)
 dist.all_reduce(tensor)
-print("started at", time.time())
+print(f"started at {time.time()}")
 """
 
 

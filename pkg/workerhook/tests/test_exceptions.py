@@ -87,33 +87,32 @@ class ExceptionTest(TrainingTestCase):
         self.expect_result(0, kind="Exception", rank=1, error="AssertionError")
 
     @on_demand
-    def test_exception_during_cleanup_is_withdrawn_if_the_script_recovers(self):
+    def test_slow_cleanup_that_disconnects_a_sibling(self):
         script = """
             try:
-                raise ValueError("bad batch")
-            except ValueError:
-                dist.destroy_process_group()
-                while not os.path.exists("recover"): time.sleep(0.1)
-            time.sleep(3600)
-            """
-        self.start(script, pods=1, processes=1)
-        self.wait_for("the exception", lambda: self.pods[0].result)
-        self.expect_result(0, kind="Exception", error="ValueError: bad batch", provisional=True)
-        (self.directory / "recover").touch()
-        self.wait_for("the withdrawal", lambda: not self.pods[0].result)
-
-    @on_demand
-    def test_exception_during_cleanup_becomes_final(self):
-        script = """
-            try:
-                raise ValueError("bad batch")
+                assert rank == 0, "bad batch"
+                dist.all_reduce(tensor)
             finally:
                 dist.destroy_process_group()
-                while not os.path.getsize(os.environ["TRAINJOB_TERMINATION_LOG"]): time.sleep(0.1)
+                time.sleep(3600 * rank)
             """
-        self.start(script, pods=1, processes=1)
+        self.start(script, pods=1)
         self.expect_failure()
-        self.expect_result(0, kind="Exception", error="ValueError: bad batch", provisional=None, multipleRanks=None)
+        self.expect_result(0, kind="Exception", rank=1, error="AssertionError: bad batch", multipleRanks=None)
+
+    @on_demand
+    def test_handled_exception_does_not_hide_a_crash_in_its_cleanup(self):
+        script = """
+            try:
+                raise StopIteration("the loss has converged")
+            except StopIteration:
+                dist.destroy_process_group()
+                time.sleep(2 + 3600 * rank)
+                ctypes.string_at(0)
+            """
+        self.start(script, pods=1)
+        self.expect_failure()
+        self.assertIsNone(self.pods[0].result)
 
     @on_demand
     def test_script_with_its_own_excepthook(self):

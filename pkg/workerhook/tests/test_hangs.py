@@ -57,7 +57,7 @@ class HangTest(TrainingTestCase):
             def load_batch():
                 if rank == 1:
                     time.sleep(8)
-                    print("last step at", time.time())
+                    print(f"last step at {time.time()}")
                     dist.all_reduce(tensor, group=alone)
                     time.sleep(3600)  # fault
             load_batch()
