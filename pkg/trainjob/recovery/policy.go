@@ -146,7 +146,7 @@ func isFoundByPreflight(fault *trainer.Failure) bool {
 
 // restartOrFail decides what follows an attempt that has ended.
 func (a *attempt) restartOrFail(d diagnosis) trainjob.Decision {
-	d.cause = a.explainWithLog(d.cause)
+	d.cause = a.findCauseInLogs(d.cause)
 
 	recovery := a.recoveryStatus()
 	recovery.OtherFailures = nil
@@ -190,19 +190,6 @@ func (a *attempt) restartOrFail(d diagnosis) trainjob.Decision {
 	recovery.NextAttemptTime = new(metav1.NewTime(a.timestamp().Add(delay)))
 
 	return decision
-}
-
-// explainWithLog returns the root cause with the error from its log, if it names none itself, and adds that to the evidence.
-// A log can change the action, but not which failure is the root cause, because the logs of the other pods are unknown.
-func (a *attempt) explainWithLog(cause *trainer.Failure) *trainer.Failure {
-	for _, logError := range a.LogErrors {
-		if explained := logError.Explain(cause); explained != nil {
-			a.failures = append(a.failures, explained)
-			return explained
-		}
-	}
-
-	return cause
 }
 
 // jobFailedByPolicy returns a Job that has failed through a podFailurePolicy rule with the action FailJob, or nil.
