@@ -44,6 +44,8 @@ type Decision struct {
 	LastFailure *trainer.Failure
 	// ExcusedError is an error of the training code that LastFailure explains, or nil.
 	ExcusedError *trainer.Failure
+	// Suspects holds the failures of other pods whose logs can change LastFailure, if the Action ends the attempt.
+	Suspects []*trainer.Failure
 	// NodeFaults holds one fault for each faulty node, if the Action ends the attempt because of a node fault.
 	NodeFaults []*trainer.Failure
 	// Recovery is the new status.recovery. If nil, the field is unchanged.

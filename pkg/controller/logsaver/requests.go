@@ -36,10 +36,9 @@ type source struct {
 	exitTime int64
 }
 
-// findSource returns the log of the root cause. If no single pod is at fault, as in some stalls, it selects the first pod of
-// the trainer job, which usually prints the progress.
-func findSource(a Attempt) source {
-	cause := a.Decision.LastFailure
+// findSource returns the log of a possible root cause. If no single pod is at fault, as in some stalls, it selects the first
+// pod of the trainer job, which usually prints the progress.
+func findSource(a Attempt, cause *trainer.Failure) source {
 	src := source{pod: cause.Pod, container: cause.Container}
 	if cause.ExitCode != nil {
 		src.exitTime = cause.Time.Unix()

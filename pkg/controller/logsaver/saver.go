@@ -68,7 +68,7 @@ type read struct {
 	logError *podinfo.LogError
 }
 
-// New returns a Saver, which does nothing unless config.SaveLogs is true. It calls enqueue when a write has ended.
+// New returns a Saver, which does nothing unless config.SaveLogs is true. It calls enqueue when a read or write has ended.
 func New(config *controller.Config, enqueue func(cache.ObjectName)) *Saver {
 	return &Saver{
 		config:  config,
@@ -91,12 +91,12 @@ func (s *Saver) Observe(ctx context.Context, a Attempt) {
 	}
 
 	if state := s.stateOf(a); cause.Pod != "" && len(state.reads) < limit {
-		s.startRead(ctx, a, state)
+		s.startRead(ctx, a, state, cause)
 	}
 }
 
-// Save starts to save the log if the decision ends the attempt. It returns how much longer the status write should wait
-// for that, or zero.
+// Save starts to save the log, and to read those of the suspects, if the decision ends the attempt. It returns how much
+// longer the status write should wait for that, or zero.
 func (s *Saver) Save(ctx context.Context, a Attempt, now time.Time) time.Duration {
 	if !s.wantsLog(a) || !a.Decision.EndsWithFailure() {
 		return 0
@@ -106,11 +106,17 @@ func (s *Saver) Save(ctx context.Context, a Attempt, now time.Time) time.Duratio
 	if state.deadline.IsZero() {
 		state.deadline = now.Add(maxDelay)
 	}
-	if r := s.startRead(ctx, a, state); !r.saving {
+	if r := s.startRead(ctx, a, state, a.Decision.LastFailure); !r.saving {
 		s.startWrite(ctx, a, state, r)
 	}
 
-	if isClosed(state.saved) {
+	finished := isClosed(state.saved)
+	for _, suspect := range a.Decision.Suspects {
+		if r := s.startRead(ctx, a, state, suspect); !isClosed(r.done) {
+			finished = false
+		}
+	}
+	if finished {
 		return 0
 	}
 
@@ -159,18 +165,19 @@ func (s *Saver) stateOf(a Attempt) *failingAttempt {
 	return state
 }
 
-// startRead reads the root cause's log in the background, unless that has been started before.
-func (s *Saver) startRead(ctx context.Context, a Attempt, state *failingAttempt) *read {
-	src := findSource(a)
+// startRead reads the log of a failure in the background, unless that has been started before.
+func (s *Saver) startRead(ctx context.Context, a Attempt, state *failingAttempt, failure *trainer.Failure) *read {
+	src := findSource(a, failure)
 	if r := state.reads[src]; r != nil {
 		return r
 	}
 
 	r := &read{done: make(chan struct{})}
 	state.reads[src] = r
-	cause := a.Decision.LastFailure.DeepCopy()
+	cause := failure.DeepCopy()
 
 	go func() {
+		defer s.enqueue(cache.MetaObjectToName(a.Job))
 		defer close(r.done)
 
 		err := s.runTask(ctx, a.Job.Namespace, func(ctx context.Context) (err error) {

@@ -68,6 +68,7 @@ func (c logPodClient) GetLogs(pod string, options *corev1.PodLogOptions) *rest.R
 			return nil, r.Context().Err()
 		}
 
+		time.Sleep(c.f.readTime)
 		log := fmt.Sprintf("%soutput of %s, previous=%t\n", c.f.earlierOutput, pod, options.Previous)
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(log))}, nil
 	}
@@ -81,6 +82,7 @@ type fixture struct {
 	job           *trainer.TrainJob
 	attempt       int32
 	earlierOutput string
+	readTime      time.Duration
 	reads         atomic.Int32
 }
 
@@ -161,6 +163,21 @@ func TestSave(t *testing.T) {
 		ct.Expect(t, "delay", 0, f.end(a))
 		f.ExpectRequests("get pods", "get configmaps", "create configmaps")
 		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-1, previous=false")
+	})
+
+	run(t, "waits for the logs of all suspects at once, and saves none of them", func(t *testing.T, f *fixture) {
+		a := f.fail(0)
+		f.end(a)
+
+		f.readTime = time.Second
+		f.earlierOutput = "CUDA error: misaligned address\n"
+		a.Decision.Suspects = []*trainer.Failure{f.fail(1).Decision.LastFailure, f.fail(2).Decision.LastFailure}
+		ct.Expect(t, "delay", maxDelay, f.end(a))
+
+		time.Sleep(f.readTime)
+		ct.Expect(t, "delay after the reads", 0, f.end(a))
+		ct.Expect(t, "errors", 2, len(f.saver.Errors(f.job)))
+		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-0")
 	})
 
 	run(t, "reads the previous run of a restarted container", func(t *testing.T, f *fixture) {

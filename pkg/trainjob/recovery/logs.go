@@ -3,36 +3,50 @@ package recovery
 import (
 	"slices"
 
-	"k8s.io/apimachinery/pkg/util/sets"
-
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// maxSuspects limits the pods whose logs can decide the root cause, so that the reads do not grow with the number of pods.
-const maxSuspects = 3
+// maxSuspects limits the logs that are read in addition to the first, so that the reads do not grow with the number of pods.
+const maxSuspects = 2
 
-// findCauseInLogs returns the root cause with the error from its log. Exit times do not order pods that abort together, so if
-// the log shows only a peer error, the next pod that has failed becomes the root cause. The controller then reads its log.
-func (a *attempt) findCauseInLogs(earliest *trainer.Failure) *trainer.Failure {
-	failures := a.currentFailures()
-	events := filter(failures, isEvent)
-	suspects := sets.New(earliest.Pod)
-	isNextSuspect := func(f *trainer.Failure) bool {
-		return isOtherError(f) && !suspects.Has(f.Pod) && !f.Time.Before(&earliest.Time) && !a.isExplained(f, events)
+// findCauseInLogs returns the root cause with the error from its log.
+//
+// Exit times do not order pods that abort together. If the log shows only a peer error, the next pods that have failed are
+// therefore suspects, whose logs the controller must read. A suspect becomes the root cause only if its log shows another error.
+func (a *attempt) findCauseInLogs(earliest *trainer.Failure) (cause *trainer.Failure, suspects []*trainer.Failure) {
+	cause = a.explainWithLog(earliest)
+	if !isPeerError(cause) {
+		return cause, nil
 	}
 
-	cause := a.explainWithLog(earliest)
-	for isPeerError(cause) && suspects.Len() < maxSuspects {
-		i := slices.IndexFunc(failures, isNextSuspect)
-		if i < 0 {
-			break
+	later := a.errorsAfter(earliest)
+	for _, f := range later {
+		if trainjob.IsOwnError(f) {
+			return markMultipleRanks(f, later), suspects
+		}
+		if len(suspects) == maxSuspects || slices.ContainsFunc(suspects, func(s *trainer.Failure) bool { return s.Pod == f.Pod }) {
+			continue
 		}
 
-		suspects.Insert(failures[i].Pod)
-		cause = a.explainWithLog(markMultipleRanks(failures[i], failures))
+		suspects = append(suspects, f)
+		if explained := a.explainWithLog(f); explained != f && !isPeerError(explained) {
+			return explained, suspects
+		}
 	}
 
-	return cause
+	return cause, suspects
+}
+
+// errorsAfter returns the errors of other pods that could be the root cause, had they preceded a failure.
+func (a *attempt) errorsAfter(earliest *trainer.Failure) []*trainer.Failure {
+	failures := a.currentFailures()
+	events := filter(failures, isEvent)
+
+	return filter(failures, func(f *trainer.Failure) bool {
+		follows := f.Pod != earliest.Pod && !f.Time.Before(&earliest.Time)
+		return follows && isOtherError(f) && !a.isExplained(f, events) && !a.survivedError(f, a.Now)
+	})
 }
 
 // explainWithLog returns a failure with the error from its log, if it names none itself, and adds that to the evidence.

@@ -16,39 +16,60 @@ func TestCauseInLogs(t *testing.T) {
 
 	for name, tc := range map[string]struct {
 		opts []option
-		// logs holds the log of each pod that becomes the root cause, in order.
-		logs []string
+		// logs holds the readable logs by pod.
+		logs map[string]string
 		want string
 	}{
 		"the first pod has the error": {
-			opts: allAborted, logs: []string{ownError}, want: "Restart Error/Error p0 counted",
+			opts: allAborted, logs: map[string]string{"p0": ownError, "p1": ownError}, want: "Restart Error/Error p0 counted",
 		},
 		"the second pod has the error": {
-			opts: allAborted, logs: []string{peerError, ownError}, want: "Restart Error/Error p1 counted",
+			opts: allAborted, logs: map[string]string{"p0": peerError, "p1": ownError}, want: "Restart Error/Error p1 counted",
+		},
+		"an unreadable log is no evidence": {
+			opts: allAborted, logs: map[string]string{"p0": peerError}, want: "Restart Error/PeerFailed p0 counted",
+		},
+		"an unreadable log does not hide the next one": {
+			opts: allAborted, logs: map[string]string{"p0": peerError, "p2": ownError}, want: "Restart Error/Error p2 counted",
 		},
 		"the fourth log is not read": {
-			opts: allAborted, logs: []string{peerError, peerError, peerError}, want: "Restart Error/PeerFailed p2 counted",
-		},
-		"a pod that the Job has stopped is no suspect": {
-			opts: with(pod("p0", aborted), pod("p1", deleted(101), exited(143, 102)), failedAt(101)),
-			logs: []string{peerError},
+			opts: allAborted,
+			logs: map[string]string{"p0": peerError, "p1": peerError, "p2": peerError, "p3": ownError},
 			want: "Restart Error/PeerFailed p0 counted",
+		},
+		"an exception needs no log": {
+			opts: with(pod("p0", aborted), pod("p1", aborted), pod("p2", aborted), pod("p3", raised(101, 101)), failedAt(101)),
+			logs: map[string]string{"p0": peerError},
+			want: "Restart Error/Error p3 counted",
+		},
+		"a pod that the Job has stopped is not blamed": {
+			opts: with(pod("p0", aborted), pod("p1", deleted(101), failedWith("RuntimeError: the loader was terminated", 103)), failedAt(101)),
+			logs: map[string]string{"p0": peerError, "p1": "RuntimeError: the loader was terminated"},
+			want: "Restart Error/PeerFailed p0 counted",
+		},
+		"an error that elastic training has survived is not blamed": {
+			opts: with(elastic, pod("p1", aborted), recorded(101), pod("p2", raised(200, 200)), recorded(201), pod("p0", exited(134, 3000))),
+			logs: map[string]string{"p1": peerError, "p0": ownError},
+			want: "Restart Error/Error p0 counted",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(tc.opts...)
-			in := w.input(110)
-			for _, log := range tc.logs {
-				logError := podinfo.FindLogError(Decide(in).LastFailure, log)
-				if logError == nil {
-					t.Fatalf("The root cause does not use the log %q", log)
+			in := w.input(3010)
+			d := Decide(in)
+			for range tc.logs { // Each log can lead to another.
+				for _, f := range append(d.Suspects, d.LastFailure) {
+					if logError := podinfo.FindLogError(f, tc.logs[f.Pod]); logError != nil {
+						in.LogErrors = append(in.LogErrors, logError)
+					}
 				}
-				in.LogErrors = append(in.LogErrors, logError)
+				d = Decide(in)
 			}
 
-			d := Decide(in)
 			expect(t, "decision", tc.want, describe(w, d))
-			expect(t, "message", tc.logs[len(tc.logs)-1], d.LastFailure.Message)
+			if log, readable := tc.logs[d.LastFailure.Pod]; readable {
+				expect(t, "message", log, d.LastFailure.Message)
+			}
 		})
 	}
 }

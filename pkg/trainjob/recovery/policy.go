@@ -146,7 +146,8 @@ func isFoundByPreflight(fault *trainer.Failure) bool {
 
 // restartOrFail decides what follows an attempt that has ended.
 func (a *attempt) restartOrFail(d diagnosis) trainjob.Decision {
-	d.cause = a.findCauseInLogs(d.cause)
+	var suspects []*trainer.Failure
+	d.cause, suspects = a.findCauseInLogs(d.cause)
 
 	recovery := a.recoveryStatus()
 	recovery.OtherFailures = nil
@@ -155,6 +156,7 @@ func (a *attempt) restartOrFail(d diagnosis) trainjob.Decision {
 		Action:       trainjob.ActionRestart,
 		LastFailure:  d.cause,
 		ExcusedError: d.excused,
+		Suspects:     suspects,
 		Recovery:     recovery,
 	}
 
