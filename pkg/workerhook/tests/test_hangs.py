@@ -26,9 +26,16 @@ def setUpModule():
 
 
 class HangTest(TrainingTestCase):
+    def wait_for_stop(self):
+        """Returns the result of a pod that has stopped its workers. The others can lose their peers before they do so too."""
+        self.wait_for("the final results", lambda: all("time" in (pod.result or {}) for pod in self.pods))
+        stopped = [pod.result for pod in self.pods if pod.result.get("stop")]
+        self.assertTrue(stopped, self.logs())
+        return stopped[0]
+
     def expect_stop(self, rank, pod_index, text):
         """Waits until every pod has the final diagnosis, and prints it."""
-        self.wait_for("the deadline", lambda: all((pod.result or {}).get("stop") for pod in self.pods))
+        self.wait_for_stop()
         for pod in range(len(self.pods)):
             self.expect_result(pod, kind="Hang", rank=rank, podIndex=pod_index)
             result = self.pods[pod].result
@@ -169,7 +176,9 @@ class HangTest(TrainingTestCase):
     @on_demand
     def test_store_that_does_not_respond(self):
         self.start(HANG_ON.format(rank=0, fault="os.kill(os.getppid(), signal.SIGSTOP); time.sleep(3600)"), deadline=DEADLINE)
-        self.expect_stop(None, None, "could not compare its state with the other processes")
+        result = self.wait_for_stop()  # Without the store, the pods cannot share a diagnosis.
+        self.assertIn("could not compare its state with the other processes", result["summary"])
+        self.assertNotIn("rank", result)
 
     @on_demand
     def test_collective_timeout_without_a_deadline(self):
