@@ -1,5 +1,6 @@
 """Classifies and summarizes exceptions."""
 
+import builtins
 import re
 import signal
 import sys
@@ -34,7 +35,19 @@ def in_sigterm_handler(entries):
 def is_peer_error(error):
     if in_sigterm_handler(traceback.walk_tb(error.__traceback__)):
         return True
-    return mentions_peer(f"{type(error).__name__}: {error}")
+    original = first_in_group(error)
+    return mentions_peer(f"{type(original).__name__}: {original}")
+
+
+def is_group(error):
+    return isinstance(error, getattr(builtins, "BaseExceptionGroup", ()))  # Since Python 3.11.
+
+
+def first_in_group(error):
+    """Unwraps an exception group, such as that of asyncio.TaskGroup, whose own message names no error."""
+    while is_group(error):
+        error = error.exceptions[0]
+    return error
 
 
 def is_checkpoint_error(error):
@@ -75,7 +88,7 @@ def first_in_chain(error):
 
 def summarize(error, callers=()):
     """Returns one line with the type, message and location of an exception. callers is the stack that has caught it."""
-    original, _ = unwrap_checkpoint_error(error)
+    original, _ = unwrap_checkpoint_error(first_in_group(error))
     kind = type(original)
     name = kind.__qualname__
     if kind.__module__ not in ("builtins", "__main__"):
@@ -111,7 +124,14 @@ def headline(message):
 def raising_frames(error):
     """Returns the frames of an exception, outermost first. If a library has wrapped one from the user's code, they lead there."""
     frames = to_frames(traceback.walk_tb(error.__traceback__))
-    if error.__cause__ is None or not frames or origin(frames[-1]) == USER:
+    if is_group(error):
+        return frames + raising_frames(error.exceptions[0])
+    if error.__cause__ is None or not frames:
+        return frames
+
+    # Python itself wraps a StopIteration that leaves a generator, at the line of the consumer.
+    wrapped_by_user = origin(frames[-1]) == USER and not isinstance(error.__cause__, StopIteration)
+    if wrapped_by_user:
         return frames
 
     wrapped = to_frames(traceback.walk_tb(error.__cause__.__traceback__))

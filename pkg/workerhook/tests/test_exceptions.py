@@ -1,5 +1,6 @@
 import shutil
 import sys
+import unittest
 
 from cluster import TORCHRUN, TrainingTestCase, on_demand
 
@@ -20,6 +21,29 @@ class ExceptionTest(TrainingTestCase):
         self.assertIn("in load_batch", self.pods[1].result["details"])
         self.assertIn("ValueError: bad batch", self.pods[1].log)
         self.expect_result(0, kind="PeerError")
+
+    @unittest.skipIf(sys.version_info < (3, 11), "requires exception groups")
+    def test_exception_in_task_group(self):
+        self.start_worker(
+            "import asyncio\n"
+            "async def reward(): raise ValueError('no answer')\n"
+            "async def main():\n"
+            "    async with asyncio.TaskGroup() as group: group.create_task(reward())\n"
+            "asyncio.run(main())"
+        )
+        self.expect_failure()
+        self.expect_result(0, kind="Exception", summary="ValueError: no answer at train.py:2 in reward")
+
+    @unittest.skipIf(sys.version_info < (3, 11), "requires exception groups")
+    def test_peer_error_in_group(self):
+        self.start_worker("raise ExceptionGroup('tasks', [RuntimeError('Connection closed by peer')])")
+        self.expect_failure()
+        self.expect_result(0, kind="PeerError")
+
+    def test_exhausted_iterator_in_generator(self):
+        self.start_worker("def pack(): yield next(iter([]))\nnext(pack())")
+        self.expect_failure()
+        self.expect_result(0, kind="Exception", summary="RuntimeError: generator raised StopIteration at train.py:1 in pack")
 
     @on_demand
     def test_rank_zero(self):
