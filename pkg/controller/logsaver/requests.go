@@ -60,15 +60,15 @@ func findSource(a Attempt, cause *trainer.Failure) source {
 }
 
 // readLog returns a line that names the container, followed by the end of its log.
-func (s *Saver) readLog(ctx context.Context, a Attempt, src source) (string, error) {
+func (s *Saver) readLog(ctx context.Context, a Attempt, src source) (logtail.Tail, error) {
 	if src.pod == "" {
-		return "", errors.New("the attempt has no pods")
+		return logtail.Tail{}, errors.New("the attempt has no pods")
 	}
 
 	pods := s.config.KubeClient.CoreV1().Pods(a.Job.Namespace)
 	pod, err := pods.Get(ctx, src.pod, metav1.GetOptions{})
 	if err != nil {
-		return "", err
+		return logtail.Tail{}, err
 	}
 
 	container := src.container
@@ -76,26 +76,29 @@ func (s *Saver) readLog(ctx context.Context, a Attempt, src source) (string, err
 		container = podinfo.MainContainer(pod)
 	}
 	if !belongsToJobs(pod, a.Children.Jobs) {
-		return "", errors.New("the pod does not belong to the JobSet")
+		return logtail.Tail{}, errors.New("the pod does not belong to the JobSet")
 	}
 	if !publishesLog(pod, container) {
-		return "", errors.New("the container's terminationMessagePolicy is not FallbackToLogsOnError")
+		return logtail.Tail{}, errors.New("the container's terminationMessagePolicy is not FallbackToLogsOnError")
 	}
 
 	options := &corev1.PodLogOptions{
-		Container: container,
-		Previous:  src.exitTime != 0 && runsAgain(pod, container),
-		TailLines: new(int64(tailLines)),
+		Container:  container,
+		Previous:   src.exitTime != 0 && runsAgain(pod, container),
+		TailLines:  new(int64(tailLines)),
+		Timestamps: true,
 	}
 	header := fmt.Sprintf("==> End of the log of pod %s, container %s <==\n", pod.Name, container)
 
 	// Read more than is saved, because the stacks of a crash can be shortened.
-	log, err := logtail.Read(ctx, pods, pod.Name, options, 2*savedlogs.MaxBytes)
+	tail, err := logtail.Read(ctx, pods, pod.Name, options, 2*savedlogs.MaxBytes)
 	if err != nil {
-		return "", err
+		return logtail.Tail{}, err
 	}
 
-	return header + logtail.Shorten(workerhook.OmitOtherThreads(log), savedlogs.MaxBytes-len(header)), nil
+	tail.Text = header + logtail.Shorten(workerhook.OmitOtherThreads(tail.Text), savedlogs.MaxBytes-len(header))
+
+	return tail, nil
 }
 
 // belongsToJobs reports whether one of the Jobs created a pod. A user who can only patch another pod could give it the

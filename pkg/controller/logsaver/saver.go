@@ -15,6 +15,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/util/httpserver"
+	"github.com/trainjob/controller/pkg/util/logtail"
 )
 
 const (
@@ -180,8 +181,9 @@ func (s *Saver) startRead(ctx context.Context, a Attempt, state *failingAttempt,
 		defer s.enqueue(cache.MetaObjectToName(a.Job))
 		defer close(r.done)
 
+		var tail logtail.Tail
 		err := s.runTask(ctx, a.Job.Namespace, func(ctx context.Context) (err error) {
-			r.text, err = s.readLog(ctx, a, src)
+			tail, err = s.readLog(ctx, a, src)
 			return err
 		})
 		if err != nil {
@@ -189,7 +191,8 @@ func (s *Saver) startRead(ctx context.Context, a Attempt, state *failingAttempt,
 			return
 		}
 
-		r.logError = podinfo.FindLogError(cause, r.text)
+		r.text = tail.Text
+		r.logError = podinfo.FindLogError(cause, tail.Text, tail.PrintTimes)
 	}()
 
 	return r

@@ -141,13 +141,13 @@ func (r *logReader) fetch(ctx context.Context, f logRequest) {
 	defer cancel()
 
 	options := &corev1.PodLogOptions{Container: f.log.Container, Previous: f.previous, TailLines: &r.lines}
-	text, err := logtail.Read(ctx, r.core.CoreV1().Pods(f.pod.Namespace), f.pod.Name, options, maxLogBytes)
+	tail, err := logtail.Read(ctx, r.core.CoreV1().Pods(f.pod.Namespace), f.pod.Name, options, maxLogBytes)
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Failed to get container logs",
 			"pod", klog.KObj(f.pod), "container", f.log.Container, "err", err)
 		return
 	}
 
-	f.log.Text = text
+	f.log.Text = tail.Text
 	r.notify(f.pod, f.log)
 }

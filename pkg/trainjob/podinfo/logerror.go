@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/workerhook"
@@ -32,6 +34,9 @@ var (
 // program has probably handled an earlier error.
 const maxLinesAfterError = 400
 
+// maxCleanupTime is how long a script may take to exit after it has printed the error that ends it. The worker hook uses the same time.
+const maxCleanupTime = 10 * time.Second
+
 // maxErrorBeforeLocation is the number of bytes of an error that leave space for its location in a one-line summary.
 const maxErrorBeforeLocation = 200
 
@@ -48,8 +53,8 @@ type LogError struct {
 }
 
 // FindLogError returns the error in the end of the log of a failed container. It returns nil if there is none, or if the
-// failure already names its error.
-func FindLogError(f *trainer.Failure, log string) *LogError {
+// failure already names its error. printTimes maps a line to the time at which it was printed. Lines without a time count as recent.
+func FindLogError(f *trainer.Failure, log string, printTimes map[string]time.Time) *LogError {
 	if !needsLog(f) {
 		return nil
 	}
@@ -66,9 +71,10 @@ func FindLogError(f *trainer.Failure, log string) *LogError {
 
 	lines := strings.Split(log, "\n")
 	lines = lines[max(len(lines)-maxLinesAfterError, 0):]
-	errorOf := pythonOrNativeError
-	if killed != nil {
-		errorOf = nativeError
+	errorOf := nativeError
+	if killed == nil {
+		errorOf = pythonOrNativeError
+		lines = omitHandledErrors(lines, printTimes)
 	}
 
 	text, at := findErrorLine(lines, errorOf)
@@ -94,6 +100,26 @@ func nativeError(line string) string { return firstSubmatch(nativeErrorRegexp, l
 
 func pythonOrNativeError(line string) string {
 	return cmp.Or(firstSubmatch(exitRegexp, line), trainjob.LastException(line), nativeError(line))
+}
+
+// omitHandledErrors removes the lines that were printed long before the first deliberate exit, because training has continued after
+// their errors. It keeps peer and hardware errors, after which training cannot continue and cleanup is often slow.
+func omitHandledErrors(lines []string, printTimes map[string]time.Time) []string {
+	firstExit := slices.IndexFunc(lines, exitRegexp.MatchString)
+	if firstExit < 0 {
+		return lines
+	}
+	exitTime, found := printTimes[lines[firstExit]]
+	if !found {
+		return lines
+	}
+
+	return slices.DeleteFunc(lines, func(line string) bool {
+		printed, found := printTimes[line]
+		isOld := found && exitTime.Sub(printed) > maxCleanupTime
+
+		return isOld && !peerErrorRegexp.MatchString(line) && !report.HardwareErrorRegexp.MatchString(line)
+	})
 }
 
 // findErrorLine returns the last error in a log and the index of its line, or "". It continues past exits and peer errors,

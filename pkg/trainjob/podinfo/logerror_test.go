@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -42,6 +43,8 @@ Thread 0x00007f02 (most recent call first):
 	)
 
 	for name, tc := range map[string]struct {
+		// old is a line that was printed a minute before the rest.
+		old string
 		// earlier is the part of the log that the termination message lacks.
 		earlier, message string
 		exitCode         int32
@@ -95,6 +98,26 @@ Thread 0x00007f02 (most recent call first):
 			earlier: "failed: Connection closed by peer\n" + exit, message: stopped,
 			want: "PeerFailed: Lost contact with another process: failed: Connection closed by peer (pod p)",
 		},
+		"exit long after a handled error": {
+			old: "[rank2] skipping a batch: CUDA error: out of memory", earlier: exit, message: stopped,
+			want: "Error: SystemExit: 2 at train.py:7 in main (rank 3)",
+		},
+		"exit after a peer error, long after a handled error": {
+			old: "OSError: retrying", earlier: sibling + exit, message: stopped,
+			want: "PeerFailed: Lost contact with another process: RuntimeError: Connection closed by peer (rank 2)",
+		},
+		"exit long after a peer error": {
+			old: "failed: Connection closed by peer", earlier: exit, message: stopped,
+			want: "PeerFailed: Lost contact with another process: failed: Connection closed by peer (pod p)",
+		},
+		"exit long after a hardware error": {
+			old: "CUDA error: uncorrectable ECC error encountered", earlier: exit, message: stopped,
+			want: "GPUHardwareError: CUDA error: uncorrectable ECC error encountered (pod p)",
+		},
+		"slow shutdown without the hook": {
+			old: "[rank3]: KeyError: 1", earlier: sibling, message: stopped,
+			want: "Error: KeyError: 1 (rank 3)",
+		},
 		"too many threads to list the main one": {
 			earlier: threads + "...\n", message: aborted,
 			want: "Error: Signal 6 (SIGABRT) (rank 5)",
@@ -129,8 +152,15 @@ Thread 0x00007f02 (most recent call first):
 				ExitCode: new(cmp.Or(tc.exitCode, 1)),
 			}
 
+			log := tc.old + "\n" + tc.earlier + tc.message
+			printTimes := map[string]time.Time{}
+			for line := range strings.SplitSeq(log, "\n") {
+				printTimes[line] = time.Unix(60, 0)
+			}
+			printTimes[tc.old] = time.Unix(0, 0)
+
 			var got string
-			if found := FindLogError(failure.DeepCopy(), tc.earlier+tc.message); found != nil {
+			if found := FindLogError(failure.DeepCopy(), log, printTimes); found != nil {
 				explained := found.Explain(failure)
 				got = explained.Reason + ": " + trainjob.DescribeFailure(explained)
 

@@ -59,7 +59,7 @@ func TestCauseInLogs(t *testing.T) {
 			d := Decide(in)
 			for range tc.logs { // Each log can lead to another.
 				for _, f := range append(d.Suspects, d.LastFailure) {
-					if logError := podinfo.FindLogError(f, tc.logs[f.Pod]); logError != nil {
+					if logError := podinfo.FindLogError(f, tc.logs[f.Pod], nil); logError != nil {
 						in.LogErrors = append(in.LogErrors, logError)
 					}
 				}

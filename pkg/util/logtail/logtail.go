@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
@@ -28,46 +29,86 @@ var kubeletErrorRegexp = regexp.MustCompile(
 // lineEndings keeps the updates of a progress bar apart when control characters are removed.
 var lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
+// Tail is the end of a log.
+type Tail struct {
+	// Text has no timestamps.
+	Text string
+	// PrintTimes maps a line of Text to the last time at which it was printed, by the node's clock. It is empty unless timestamps
+	// were requested. It omits the updates of a progress bar, which share the timestamp of the first one.
+	PrintTimes map[string]time.Time
+}
+
 // Read returns at most the last maxBytes of a container's log, as valid UTF-8 without control characters and with
 // credentials masked. It returns an error, rather than the middle of the log, if it does not reach the end.
 //
 // Set options.TailLines to reduce the transfer. options.LimitBytes would select the beginning of those lines.
-func Read(ctx context.Context, pods corev1client.PodInterface, pod string, options *corev1.PodLogOptions, maxBytes int) (string, error) {
+func Read(ctx context.Context, pods corev1client.PodInterface, pod string, options *corev1.PodLogOptions, maxBytes int) (Tail, error) {
 	stream, err := pods.GetLogs(pod, options).Stream(ctx)
 	if err != nil {
-		return "", err
+		return Tail{}, err
 	}
 	defer stream.Close()
 
-	return readEnd(stream, maxBytes)
+	return readEnd(stream, options, maxBytes)
 }
 
-func readEnd(log io.Reader, maxBytes int) (string, error) {
+func readEnd(log io.Reader, options *corev1.PodLogOptions, maxBytes int) (Tail, error) {
 	// Keep more than is returned, because a secret is recognized by the text that precedes it.
 	end := &window{size: 2*maxBytes + maxSecretBytes}
 
 	total, err := io.Copy(end, io.LimitReader(log, maxStreamBytes))
 	if err != nil {
-		return "", fmt.Errorf("failed to read the log: %w", err)
+		return Tail{}, fmt.Errorf("failed to read the log: %w", err)
 	}
 	if total == maxStreamBytes {
-		return "", fmt.Errorf("the last lines of the log exceed %d MiB", maxStreamBytes>>20)
+		return Tail{}, fmt.Errorf("the last lines of the log exceed %d MiB", maxStreamBytes>>20)
 	}
 
-	text := lineEndings.Replace(string(end.bytes()))
-	text = redact.Sanitize(strings.ToValidUTF8(text, "\ufffd"))
+	text := string(end.bytes())
+	var printTimes map[string]time.Time
+	if options.Timestamps {
+		text, printTimes = cutTimestamps(text)
+	}
+
+	text = sanitize(text)
 	if kubeletErrorRegexp.MatchString(text) {
-		return "", errors.New("the container has been removed")
+		return Tail{}, errors.New("the container has been removed")
 	}
 
 	if total > int64(end.size) || len(text) > maxBytes {
 		text = skipPartialLine(text[max(len(text)-maxBytes, 0):])
 	}
 
-	return strings.Clone(strings.ToValidUTF8(text, "")), nil
+	return Tail{Text: strings.Clone(strings.ToValidUTF8(text, "")), PrintTimes: printTimes}, nil
 }
 
-// Shorten returns at most the last maxBytes of a result of Read.
+func sanitize(text string) string {
+	return redact.Sanitize(strings.ToValidUTF8(lineEndings.Replace(text), "\ufffd"))
+}
+
+// cutTimestamps removes the timestamp that the kubelet puts before each line, and returns the times of the sanitized lines.
+func cutTimestamps(log string) (string, map[string]time.Time) {
+	var text strings.Builder
+	printTimes := map[string]time.Time{}
+
+	for line := range strings.Lines(log) {
+		timestamp, content, _ := strings.Cut(line, " ")
+		printed, err := time.Parse(time.RFC3339Nano, timestamp)
+		if err != nil {
+			text.WriteString(line) // The start of the line is cut off, or it is an error of the kubelet.
+			continue
+		}
+
+		text.WriteString(content)
+		if shown := strings.TrimSuffix(sanitize(content), "\n"); !strings.Contains(shown, "\n") {
+			printTimes[shown] = printed
+		}
+	}
+
+	return text.String(), printTimes
+}
+
+// Shorten returns at most the last maxBytes of the text of a Tail.
 func Shorten(log string, maxBytes int) string {
 	if len(log) <= maxBytes {
 		return log

@@ -6,7 +6,11 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 	"unicode/utf8"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
 )
 
 const maxBytes = 32 << 10
@@ -27,7 +31,8 @@ func TestReadEnd(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := readEnd(strings.NewReader(tc.log), maxBytes)
+			tail, err := readEnd(strings.NewReader(tc.log), &corev1.PodLogOptions{}, maxBytes)
+			got := tail.Text
 			if err != nil || !strings.HasSuffix(got, tc.wantEnd) {
 				t.Errorf("got the end %q and error %v, want %.200q", got[max(len(got)-200, 0):], err, tc.wantEnd)
 			}
@@ -38,6 +43,28 @@ func TestReadEnd(t *testing.T) {
 				t.Errorf("got control characters or a secret in %.200q", got)
 			}
 		})
+	}
+}
+
+func TestReadEndWithTimestamps(t *testing.T) {
+	const log = "cut off\n" +
+		"1970-01-01T00:00:01.000000000Z step\n" +
+		"1970-01-01T00:00:02.000000000Z \x1b[1mHF_TOKEN=hunter2\r\n" +
+		"1970-01-01T00:00:03.000000000Z 1%\r2%\n" +
+		"1970-01-01T00:00:04.000000000Z 2026-01-01T00:00:00Z own timestamp\n" +
+		"1970-01-01T01:00:05.000000000+01:00 step"
+	want := Tail{
+		Text: "cut off\nstep\nHF_TOKEN=(masked)\n1%\n2%\n2026-01-01T00:00:00Z own timestamp\nstep",
+		PrintTimes: map[string]time.Time{
+			"HF_TOKEN=(masked)":                  time.Unix(2, 0),
+			"2026-01-01T00:00:00Z own timestamp": time.Unix(4, 0),
+			"step":                               time.Unix(5, 0),
+		},
+	}
+
+	got, err := readEnd(strings.NewReader(log), &corev1.PodLogOptions{Timestamps: true}, maxBytes)
+	if diff := cmp.Diff(want, got); err != nil || diff != "" {
+		t.Errorf("got the error %v and this tail (-want +got):\n%s", err, diff)
 	}
 }
 
@@ -54,11 +81,11 @@ func TestReadEndErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			got, err := readEnd(log, maxBytes)
+			got, err := readEnd(log, &corev1.PodLogOptions{Timestamps: true}, maxBytes)
 			runtime.ReadMemStats(&after)
 
 			if err == nil {
-				t.Errorf("got %.200q, want an error", got)
+				t.Errorf("got %.200q, want an error", got.Text)
 			}
 			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 2<<20 {
 				t.Errorf("allocated %d bytes, want at most 2 MiB", allocated)
