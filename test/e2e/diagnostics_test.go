@@ -162,7 +162,7 @@ func (tc *diagnosticCase) prepare(t *testing.T) *training {
 	tr := &training{scenario: newScenario(t, "the script "+tc.Script, spec)}
 	tr.trainer = &trainer.Trainer{
 		NumNodes:       new(int32(2)),
-		NumProcPerNode: new(cmp.Or(tc.Processes, 2)),
+		NumProcPerNode: new(tc.processesPerPod()),
 		Command:        []string{"sh", "-c", "cd /shared && exec " + cmp.Or(tc.Command, "torchrun train.py")},
 		Env:            []corev1.EnvVar{{Name: "OMP_NUM_THREADS", Value: "1"}},
 	}
@@ -201,11 +201,12 @@ func (tc *diagnosticCase) runFaulty(t *testing.T) (grade, message string) {
 	t.Logf("want %q, %q and %q", tc.Want.Text, wantLine, wantRank)
 
 	// The message of a peer error says that the cause is in another process.
-	blamesRank := strings.Contains(message, "(rank ") && failure.Reason != trainer.FailurePeerFailed
+	blames := failure.Reason != trainer.FailurePeerFailed
 	hasRank := strings.Contains(message, wantRank)
+	namesOtherRank := strings.Contains(message, "(rank ") && !hasRank
 
 	switch {
-	case blamesRank && !hasRank:
+	case blames && namesOtherRank, blames && tc.namesOtherPod(message):
 		return gradeWrongRank, message
 	case hasRank && strings.Contains(message, wantLine) && strings.Contains(message, tc.Want.Text):
 		return gradeRight, message
@@ -213,6 +214,17 @@ func (tc *diagnosticCase) runFaulty(t *testing.T) (grade, message string) {
 
 	return gradeMissed, message
 }
+
+// namesOtherPod reports whether a message names a pod that does not run the rank at fault.
+func (tc *diagnosticCase) namesOtherPod(message string) bool {
+	if tc.Want.Rank == nil || !strings.Contains(message, "(pod ") {
+		return false
+	}
+
+	return !strings.Contains(message, fmt.Sprintf("(pod %d,", *tc.Want.Rank/tc.processesPerPod()))
+}
+
+func (tc *diagnosticCase) processesPerPod() int32 { return cmp.Or(tc.Processes, 2) }
 
 func (tc *diagnosticCase) runHealthy(t *testing.T) (grade, message string) {
 	hooked := tc.prepare(t).submit()

@@ -937,6 +937,185 @@
       except dcp.CheckpointException:
           traceback.print_exc()
 
+# Errors that are wrapped or handled, and long local work.
+
+- name: LightningCheckpointOnException
+  source: https://github.com/Lightning-AI/pytorch-lightning/issues/20187
+  script: lightning
+  insert:
+    methods: |
+      def configure_callbacks(self):
+          return lightning.pytorch.callbacks.OnExceptionCheckpoint("checkpoints")
+    step: |
+      if self.global_rank == 2 and step == 3:
+          labels[0] = 5
+  want: {rank: 2, text: Target 5 is out of bounds, line: cross_entropy}
+
+- name: TransformersTensorInState
+  source: https://github.com/huggingface/transformers/issues/30038
+  script: transformers
+  processes: 1
+  insert:
+    setup: |
+      args.save_steps, args.logging_steps = 4, 2
+      class Trainer(transformers.Trainer):
+          def log(self, logs, *rest):
+              super().log({**logs, "aux_loss": torch.ones(())}, *rest)
+      Trainer(model, args, train_dataset=Texts()).train()  # fault
+  want: {rank: 0, text: not JSON serializable}
+
+- name: AccelerateRewardPoolFails
+  source: https://github.com/huggingface/trl/issues/4130
+  script: accelerate
+  insert:
+    step: |
+      import asyncio
+      async def reward(i):
+          response = "N/A" if (accelerator.process_index, step, i) == (3, 3, 1) else "1"
+          return float(response)  # fault
+      async def rewards():
+          async with asyncio.TaskGroup() as group:
+              return [group.create_task(reward(i)) for i in range(4)]
+      asyncio.run(rewards())
+  want: {rank: 3, text: could not convert string to float}
+
+- name: FSDP2RecomputedRouting
+  source: https://github.com/pytorch/torchtitan/issues/1117
+  script: fsdp2
+  insert:
+    forward: |
+      from torch.utils.checkpoint import checkpoint
+      def expert(x, routed=iter([3, 2 if rank == 1 and step == 3 else 3])):
+          return x[:next(routed)].sin().sum()
+      hidden = hidden + checkpoint(expert, hidden, use_reentrant=False)
+  want: {rank: 1, text: Recomputed values, line: .backward()}
+
+- name: DDPDifferentHead
+  source: https://github.com/pytorch/pytorch/issues/102438
+  script: plain
+  insert:
+    setup: |
+      classes_in_shard = 3 if rank == 2 else 2
+      model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(8, classes_in_shard))  # fault
+  want: {rank: 2, text: not to match}
+
+- name: HydraShardRunsOut
+  source: https://github.com/Lightning-AI/lit-llama/issues/465
+  script: hydra
+  insert:
+    batch: |
+      def packed(files):
+          while True:
+              yield next(files)  # fault
+      next(packed(iter([] if rank == 1 and step == 3 else ["a.bin"])))
+  want: {rank: 1, text: StopIteration}
+
+- name: HydraLeftoverDebugger
+  source: https://github.com/ActiveVisionLab/nope-nerf/issues/23
+  script: hydra
+  insert:
+    batch: |
+      if rank == 3 and step == 3:
+          breakpoint()
+  want: {rank: 3, text: BdbQuit, line: default_collate}
+
+- name: RecursiveRetryInDataset
+  source: https://github.com/OpenFirework/pytorch_solov2/issues/1
+  script: plain
+  insert:
+    item: |
+      if rank == 2 and index > 60:
+          try:
+              open(f"/mnt/images/{index}.jpg")
+          except OSError:
+              return self.__getitem__(index + 1)  # fault
+  want: {rank: 2, text: RecursionError}
+
+- name: RanksTakeTurns
+  script: fsdp2
+  insert:
+    step: |
+      for turn in range(3 if step == 3 else 0):
+          if rank == turn:
+              time.sleep(27)
+          dist.barrier()
+
+- name: LocalStepsWithNoSync
+  script: hydra
+  processes: 1
+  insert:
+    end: |
+      with model.no_sync():
+          for i in range(50 + 25 * rank):
+              model.module(load_batch(i)[0]).sum().backward()
+              time.sleep(1)
+      model(load_batch(0)[0]).sum().backward()
+      optimizer.step()
+
+- name: CrashingSandboxes
+  script: plain
+  processes: 1
+  insert:
+    loop: |
+      import multiprocessing, pickle, copy
+      program = ["import ctypes; ctypes.string_at(0)", "exit(3)", "import os; os._exit(4)", "1/0",
+                 "raise SystemExit('no')", "import os; os.abort()", "import sys; sys.exit()", "quit(5)"][step % 8]
+      child = multiprocessing.Process(target=exec, args=(program, {}))
+      child.start()
+      child.join()
+      inputs += child.exitcode / 10
+    end: |
+      child = multiprocessing.get_context("spawn").Process(target=sys.exit, args=(7,))
+      child.start()
+      child.join()
+      model.bias.data += child.exitcode + copy.deepcopy(SystemExit(2)).code + pickle.loads(pickle.dumps(SystemExit(3))).code
+
+- name: LightningPrunedTrial
+  script: lightning
+  processes: 1
+  insert:
+    step: |
+      if getattr(self, "pruned", False) and step == 3:
+          raise KeyboardInterrupt
+    setup: |
+      trial = Classifier()
+      trial.pruned = True
+      samples = torch.utils.data.DataLoader([data.sample(i) for i in range(32)])
+      try:
+          lightning.Trainer(accelerator="cpu", strategy="ddp", devices=1, num_nodes=2, max_epochs=1).fit(trial, samples)
+      except SystemExit:
+          import traceback
+          traceback.print_exc()
+          time.sleep(50)
+
+- name: HandledErrorOnSibling
+  script: plain
+  insert:
+    step: |
+      if rank == 2 and step == 0:
+          print(f"[rank{rank}] skipping a batch: CUDA error: out of memory", flush=True)
+      time.sleep(4)
+      if rank == 3 and step == 4:
+          print("Loss is nan, stopping", flush=True)
+          sys.exit(1)  # fault
+  want: {rank: 3, text: "SystemExit: 1"}
+
+- name: LoggedExceptionGroup
+  script: plain
+  processes: 1
+  insert:
+    step: |
+      import asyncio, traceback
+      async def reward():
+          return float("N/A" if step == 3 else "1")
+      async def rewards():
+          async with asyncio.TaskGroup() as group:
+              group.create_task(reward())
+      try:
+          asyncio.run(rewards())
+      except* ValueError:
+          traceback.print_exc()
+
 # The documented exceptions, which do not count.
 
 - name: TorchrunNoPython
