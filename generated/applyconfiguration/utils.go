@@ -18,6 +18,8 @@ import (
 func ForKind(kind schema.GroupVersionKind) interface{} {
 	switch kind {
 	// Group=trainer.kubeflow.org, Version=v1alpha1
+	case v1alpha1.SchemeGroupVersion.WithKind("AttemptFacts"):
+		return &trainerv1alpha1.AttemptFactsApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AttemptRecord"):
 		return &trainerv1alpha1.AttemptRecordApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AvoidedNode"):
@@ -44,8 +46,6 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &trainerv1alpha1.EnvInjectionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("EnvInjectionTarget"):
 		return &trainerv1alpha1.EnvInjectionTargetApplyConfiguration{}
-	case v1alpha1.SchemeGroupVersion.WithKind("ExcludedNode"):
-		return &trainerv1alpha1.ExcludedNodeApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Failure"):
 		return &trainerv1alpha1.FailureApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("FluxMLPolicySource"):

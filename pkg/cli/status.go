@@ -26,7 +26,7 @@ func newStatusCommand(o *options) *cobra.Command {
 		Long: `Show the status of one or more TrainJobs.
 
 The output includes the state and its reason, progress, restarts and counted failures, the cause of
-each failed attempt and the command for its log, excluded and avoided nodes, elapsed and lost time,
+each failed attempt and the command for its log, faulty nodes, elapsed and lost time,
 the deadlines and TTL, whether the runtime has changed since the snapshot, the pods of the current
 attempt, and the TrainJob's recent events.`,
 		Example: `  # Show the status of the TrainJob bert
@@ -136,7 +136,7 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	return w.err
 }
 
-// printRecovery prints the restarts, the last failure and the excluded and avoided nodes.
+// printRecovery prints the restarts, the last failure and the faulty nodes.
 func printRecovery(w *writer, s *inspect.Status, now time.Time) {
 	if s.Restarts > 0 || s.BackoffLimit != nil {
 		printField(w, "Restarts", formatRestarts(s, now))
@@ -151,12 +151,8 @@ func printRecovery(w *writer, s *inspect.Status, now time.Time) {
 		}
 	}
 
-	for i, node := range s.Recovery.ExcludedNodes {
-		printField(w, textIf(i == 0, "Excluded"), fmt.Sprintf("node %s (%s)", node.Name, node.Reason))
-	}
-
-	for i, node := range s.Recovery.AvoidedNodes {
-		printField(w, textIf(i == 0, "Avoided"), fmt.Sprintf("node %s (%s)", node.Name, node.Reason))
+	for i, node := range s.FaultyNodes() {
+		printField(w, textIf(i == 0, "Faulty"), "node "+node)
 	}
 }
 

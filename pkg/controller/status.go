@@ -15,7 +15,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
 // Event reasons. Status reasons are also used as event reasons.
@@ -47,9 +49,9 @@ const (
 // It returns a Stale error if the TrainJob has changed since it was cached, so each transition
 // is written and recorded only once, even across restarts and leader changes.
 func (c *Config) WriteStatus(
-	ctx context.Context, job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed,
+	ctx context.Context, job *trainer.TrainJob, next *trainer.TrainJobStatus, observed jobstatus.Observed,
 ) (bool, error) {
-	patch, err := trainjob.StatusPatch(job, next)
+	patch, err := jobstatus.StatusPatch(job, next)
 	if err != nil || patch == nil {
 		return false, err
 	}
@@ -71,11 +73,11 @@ func (c *Config) WriteStatus(
 }
 
 // recordRecovery records the events and metrics for stalls, node faults and restarts.
-func (c *Config) recordRecovery(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) {
+func (c *Config) recordRecovery(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed jobstatus.Observed) {
 	old := &job.Status
 	decision := observed.Decision
 	switch {
-	case decision.Stall != nil && decision.Action != trainjob.ActionNone:
+	case decision.Stall != nil && decision.Action != recovery.ActionNone:
 		c.Metrics.ProgressDeadlineExceeded(decision.Stall.Reason)
 		c.Eventf(job, corev1.EventTypeWarning, trainer.ReasonProgressDeadlineExceeded,
 			"Progress deadline of %.0f seconds exceeded, stopping the current attempt. %s",
@@ -94,31 +96,30 @@ func (c *Config) recordRecovery(job *trainer.TrainJob, next *trainer.TrainJobSta
 			cause = f.Category
 		}
 		c.Metrics.TrainJobRestarted(cause, next.Restarts-old.Restarts)
-		c.Eventf(job, corev1.EventTypeWarning, EventRestarted, "%s", cmp.Or(trainjob.RestartMessage(next, observed.JobSet), "Restarted"))
+		c.Eventf(job, corev1.EventTypeWarning, EventRestarted, "%s", cmp.Or(jobstatus.RestartMessage(next, observed.JobSet), "Restarted"))
 	}
 }
 
 // recordNodes records the events and metrics for the nodes on which an attempt has failed.
-func (c *Config) recordNodes(job *trainer.TrainJob, next *trainer.TrainJobStatus, decision trainjob.Decision) {
-	before := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
-	after := ptr.Deref(next.Recovery, trainer.RecoveryStatus{})
-
+func (c *Config) recordNodes(job *trainer.TrainJob, next *trainer.TrainJobStatus, decision recovery.Decision) {
+	excluded := trainjob.ExcludedNodes(next.Recovery)
 	for _, fault := range decision.NodeFaults {
 		c.Metrics.NodeFault(fault.Node)
-		if !slices.Contains(after.ExcludedNodes, trainer.ExcludedNode{Name: fault.Node, Reason: fault.Reason}) {
-			c.Eventf(job, corev1.EventTypeWarning, EventNodeAvoided,
-				"Node %q has a fault (%s), so this TrainJob prefers other nodes", fault.Node, fault.Reason)
-		} else {
+		if slices.Contains(excluded, fault.Node) {
 			c.Eventf(job, corev1.EventTypeWarning, EventNodeExcluded,
 				"Node %q has a fault (%s), so this TrainJob no longer uses it", fault.Node, fault.Reason)
+		} else {
+			c.Eventf(job, corev1.EventTypeWarning, EventNodeAvoided,
+				"Node %q has a fault (%s), so this TrainJob prefers other nodes", fault.Node, fault.Reason)
 		}
 	}
-	if len(decision.NodeFaults) > 0 || decision.Action != trainjob.ActionRestart {
+	if len(decision.NodeFaults) > 0 || decision.Action != recovery.ActionRestart {
 		return
 	}
 
-	for _, node := range after.AvoidedNodes {
-		if !slices.Contains(before.AvoidedNodes, node) {
+	before := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{}).Nodes
+	for _, node := range ptr.Deref(next.Recovery, trainer.RecoveryStatus{}).Nodes {
+		if !slices.Contains(before, node) {
 			c.Eventf(job, corev1.EventTypeNormal, EventNodeAvoided,
 				"An attempt failed on node %q (%s), so this TrainJob prefers other nodes", node.Name, node.Reason)
 		}
@@ -126,7 +127,7 @@ func (c *Config) recordNodes(job *trainer.TrainJob, next *trainer.TrainJobStatus
 }
 
 // recordWarnings records an event for each new problem in the status.
-func (c *Config) recordWarnings(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) {
+func (c *Config) recordWarnings(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed jobstatus.Observed) {
 	old := &job.Status
 	if old.RuntimeSnapshot != nil && old.RuntimeSnapshot.Digest != next.RuntimeSnapshot.Digest {
 		c.Eventf(job, corev1.EventTypeWarning, EventRuntimeSnapshotReplaced,
@@ -159,7 +160,7 @@ func isNewBlocker(old, blocker *trainer.Blocker) bool {
 }
 
 // recordTransition records the events for a change of the state, or of the error that keeps the TrainJob in its state.
-func (c *Config) recordTransition(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) {
+func (c *Config) recordTransition(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed jobstatus.Observed) {
 	old := &job.Status
 	switch {
 	case next.State == old.State:

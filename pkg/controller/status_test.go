@@ -13,6 +13,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
@@ -20,7 +21,7 @@ import (
 // step is a status write that occurs one second after the previous step.
 type step struct {
 	suspend  bool
-	observed trainjob.Observed
+	observed jobstatus.Observed
 	events   []string
 }
 
@@ -29,17 +30,17 @@ func (s step) run(f *ct.Fixture) {
 	f.Step(time.Second)
 	job := ct.Live(f, builders.TrainJob("a"))
 	job.Spec.Suspend = &s.suspend
-	_, err := f.Config.WriteStatus(f.T.Context(), job, trainjob.Next(job, s.observed, f.Clock.Now()), s.observed)
+	_, err := f.Config.WriteStatus(f.T.Context(), job, jobstatus.Next(job, s.observed, f.Clock.Now()), s.observed)
 	f.Must(err)
 	f.ExpectEvents(s.events...)
 }
 
-func withJobSet(opts ...builders.JobSetOption) trainjob.Observed {
-	return trainjob.Observed{JobSet: builders.JobSet(builders.TrainJob("a"), opts...)}
+func withJobSet(opts ...builders.JobSetOption) jobstatus.Observed {
+	return jobstatus.Observed{JobSet: builders.JobSet(builders.TrainJob("a"), opts...)}
 }
 
-func withError(reason, message string) trainjob.Observed {
-	return trainjob.Observed{Error: &trainjob.ReasonError{Reason: reason, Message: message}}
+func withError(reason, message string) jobstatus.Observed {
+	return jobstatus.Observed{Error: &trainjob.ReasonError{Reason: reason, Message: message}}
 }
 
 var (
@@ -50,17 +51,17 @@ var (
 )
 
 func TestWriteStatusEvents(t *testing.T) {
-	blocker := func(reason, kind, name string) trainjob.Observed {
+	blocker := func(reason, kind, name string) jobstatus.Observed {
 		pods := trainjob.PodSummary{BlockedBy: &trainer.Blocker{Reason: reason, Kind: kind, Name: name}}
-		return trainjob.Observed{JobSet: withJobSet().JobSet, Pods: pods}
+		return jobstatus.Observed{JobSet: withJobSet().JobSet, Pods: pods}
 	}
-	snapshot := func(uid types.UID, digest string) trainjob.Observed {
-		return trainjob.Observed{Snapshot: &trainer.RuntimeSnapshotReference{UID: uid, Digest: digest}}
+	snapshot := func(uid types.UID, digest string) jobstatus.Observed {
+		return jobstatus.Observed{Snapshot: &trainer.RuntimeSnapshotReference{UID: uid, Digest: digest}}
 	}
-	elastic := func(nodes int32, message string) trainjob.Observed {
-		return trainjob.Observed{Nodes: &nodes, Elastic: &trainer.ElasticStatus{Message: message}}
+	elastic := func(nodes int32, message string) jobstatus.Observed {
+		return jobstatus.Observed{Nodes: &nodes, Elastic: &trainer.ElasticStatus{Message: message}}
 	}
-	restarts := func(n int32, status jobset.ReplicatedJobStatus) trainjob.Observed {
+	restarts := func(n int32, status jobset.ReplicatedJobStatus) jobstatus.Observed {
 		return withJobSet(builders.Jobs(status), func(js *jobset.JobSet) { js.Status.Restarts = n })
 	}
 	quota := withError(trainer.ReasonCreationFailed, "quota")
@@ -76,19 +77,19 @@ func TestWriteStatusEvents(t *testing.T) {
 			{observed: observedCompleted, events: []string{"Normal Completed done"}},
 		},
 		"JobSet failure": {
-			{observed: trainjob.Observed{JobSet: observedFailed.JobSet, Failure: errDeadlineExceeded}, events: []string{"Warning Failed lost"}},
+			{observed: jobstatus.Observed{JobSet: observedFailed.JobSet, Failure: errDeadlineExceeded}, events: []string{"Warning Failed lost"}},
 			{observed: restarts(1, builders.ReadyStatus("node"))},
 		},
 		"failure without a deadline": {{observed: observedFailed, events: []string{"Warning Failed lost"}}},
 		"deadline": {
-			{observed: trainjob.Observed{Failure: errDeadlineExceeded, Error: quota.Error}, events: []string{"Warning DeadlineExceeded too late"}},
+			{observed: jobstatus.Observed{Failure: errDeadlineExceeded, Error: quota.Error}, events: []string{"Warning DeadlineExceeded too late"}},
 		},
 		"errors": {
 			{observed: quota, events: []string{"Warning CreationFailed quota"}},
-			{observed: trainjob.Observed{Error: quota.Error, Nodes: new(int32(1))}},
+			{observed: jobstatus.Observed{Error: quota.Error, Nodes: new(int32(1))}},
 			{suspend: true, observed: quota, events: []string{"Normal Suspended"}},
 			{suspend: true, observed: withError(trainer.ReasonRuntimeInvalid, "invalid"), events: []string{"Warning RuntimeInvalid invalid"}},
-			{suspend: true, observed: trainjob.Observed{Error: withError(trainer.ReasonRuntimeInvalid, "invalid").Error, Nodes: new(int32(2))}},
+			{suspend: true, observed: jobstatus.Observed{Error: withError(trainer.ReasonRuntimeInvalid, "invalid").Error, Nodes: new(int32(2))}},
 		},
 		"restarts": {
 			{observed: observedRunning},
@@ -172,7 +173,7 @@ func TestWriteStatusMetrics(t *testing.T) {
 
 func TestWriteStatus(t *testing.T) {
 	write := func(f *ct.Fixture, job *trainer.TrainJob) (bool, error) {
-		return f.Config.WriteStatus(f.T.Context(), job, trainjob.Next(job, observedCompleted, f.Clock.Now()), observedCompleted)
+		return f.Config.WriteStatus(f.T.Context(), job, jobstatus.Next(job, observedCompleted, f.Clock.Now()), observedCompleted)
 	}
 
 	ct.Run(t, "skips the write if the status is unchanged", func(t *testing.T, f *ct.Fixture) {

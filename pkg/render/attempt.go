@@ -52,7 +52,8 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 	}
 
 	attempt := strconv.Itoa(int(job.Status.Restarts) + 1)
-	recovery := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
+	avoided := trainjob.AvoidedNodes(job.Status.Recovery)
+	excluded := trainjob.ExcludedNodes(job.Status.Recovery)
 	js.Labels[trainer.LabelAttempt] = attempt
 
 	exclusions := 0
@@ -65,12 +66,12 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 		if node := framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode); node != nil {
 			node.Env = injectEnv(node.Env, []corev1.EnvVar{{Name: trainer.EnvAttempt, Value: attempt}})
 		}
-		if exclusions += countNodeSelectorTerms(&pod.Spec) * len(recovery.ExcludedNodes); exclusions > maxExclusions {
+		if exclusions += countNodeSelectorTerms(&pod.Spec) * len(excluded); exclusions > maxExclusions {
 			return field.ErrorList{field.Forbidden(replicatedJobsPath.Index(i),
 				"has too many nodeSelectorTerms to add the excluded nodes to each: merge the terms")}
 		}
-		excludeNodes(&pod.Spec, recovery.ExcludedNodes)
-		avoidNodes(&pod.Spec, recovery.AvoidedNodes)
+		excludeNodes(&pod.Spec, excluded)
+		avoidNodes(&pod.Spec, avoided)
 	}
 
 	return nil
@@ -85,7 +86,7 @@ func countNodeSelectorTerms(pod *corev1.PodSpec) int {
 }
 
 // excludeNodes adds a required node affinity that excludes the given nodes, unless the pod is assigned to a node.
-func excludeNodes(pod *corev1.PodSpec, nodes []trainer.ExcludedNode) {
+func excludeNodes(pod *corev1.PodSpec, nodes []string) {
 	if len(nodes) == 0 || pod.NodeName != "" {
 		return
 	}
@@ -100,14 +101,14 @@ func excludeNodes(pod *corev1.PodSpec, nodes []trainer.ExcludedNode) {
 	for i := range required.NodeSelectorTerms {
 		term := &required.NodeSelectorTerms[i]
 		for _, node := range nodes {
-			term.MatchFields = append(term.MatchFields, notOnNode(node.Name))
+			term.MatchFields = append(term.MatchFields, notOnNode(node))
 		}
 	}
 }
 
 // avoidNodes adds a preference for nodes other than the given ones, unless the pod is assigned to a node. The scheduler would
 // otherwise favor them, because they have the image.
-func avoidNodes(pod *corev1.PodSpec, nodes []trainer.AvoidedNode) {
+func avoidNodes(pod *corev1.PodSpec, nodes []string) {
 	if len(nodes) == 0 || pod.NodeName != "" {
 		return
 	}
@@ -116,7 +117,7 @@ func avoidNodes(pod *corev1.PodSpec, nodes []trainer.AvoidedNode) {
 	// The lowest weight lets the runtime's own preferences take precedence.
 	term := corev1.PreferredSchedulingTerm{Weight: 1}
 	for _, node := range nodes {
-		term.Preference.MatchFields = append(term.Preference.MatchFields, notOnNode(node.Name))
+		term.Preference.MatchFields = append(term.Preference.MatchFields, notOnNode(node))
 	}
 
 	affinity := ensureNodeAffinity(pod)

@@ -2,6 +2,7 @@ package render
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,7 +20,7 @@ func TestAttempt(t *testing.T) {
 		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{term("a"), term("b")}},
 	}}}))
 	job.Status.Restarts = 2
-	job.Status.Recovery = &trainer.RecoveryStatus{ExcludedNodes: []trainer.ExcludedNode{{Name: "n1"}, {Name: "n2"}}}
+	job.Status.Recovery = &trainer.RecoveryStatus{Nodes: []trainer.AvoidedNode{{Name: "n1", Excluded: true}, {Name: "n2", Excluded: true}}}
 	objects := mustRender(t, job, loadRuntime(t, job, "torch-distributed"))
 
 	template, pod := objects.JobSet.Spec.ReplicatedJobs[0].Template, trainerPod(t, objects)
@@ -40,7 +41,7 @@ func TestAvoidedNodes(t *testing.T) {
 	job := trainJob(withPodSpecPatch(trainer.PodSpecPatch{Affinity: &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
 		PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{{Weight: 50}},
 	}}}))
-	job.Status.Recovery = &trainer.RecoveryStatus{AvoidedNodes: []trainer.AvoidedNode{{Name: "n1"}, {Name: "n2"}}}
+	job.Status.Recovery = &trainer.RecoveryStatus{Nodes: []trainer.AvoidedNode{{Name: "n1"}, {Name: "n2"}}}
 	pod := trainerPod(t, mustRender(t, job, loadRuntime(t, job, "torch-distributed")))
 
 	want := &corev1.NodeAffinity{PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{
@@ -78,7 +79,7 @@ func TestBackoffLimitConflicts(t *testing.T) {
 func TestAmplification(t *testing.T) {
 	for want, edit := range map[string]func(*trainer.TrainJob, *corev1.PodSpec){
 		"too many nodeSelectorTerms": func(job *trainer.TrainJob, pod *corev1.PodSpec) {
-			job.Status.Recovery = &trainer.RecoveryStatus{ExcludedNodes: make([]trainer.ExcludedNode, 64)}
+			job.Status.Recovery = &trainer.RecoveryStatus{Nodes: slices.Repeat([]trainer.AvoidedNode{{Excluded: true}}, 64)}
 			pod.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
 				RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: make([]corev1.NodeSelectorTerm, 1000)},
 			}}

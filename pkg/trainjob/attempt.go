@@ -1,10 +1,11 @@
 package trainjob
 
 import (
-	"slices"
 	"strconv"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -76,45 +77,27 @@ func IsSameAttempt(status *trainer.TrainJobStatus, js *jobset.JobSet, pods PodSu
 	return true
 }
 
-// nextTraining returns the new status.training. The field is set when the trainer job becomes ready and cleared
-// when it completes, so that time spent in initializers or later Jobs does not count as a stall.
-func nextTraining(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.TrainingStatus {
-	rjob, s := trainerJob(observed.JobSet, next)
-	if !isActiveState(next.State) || s.Succeeded >= rjob.Replicas {
-		return nil
-	}
-	if next.Training != nil {
-		return next.Training.DeepCopy()
-	}
-
-	isReady := next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0
-	if !isReady {
-		return nil
-	}
-
-	// The control plane's clock may be ahead of the local clock.
-	readyTime := metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))
-
-	return &trainer.TrainingStatus{Attempt: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
-}
-
 // HasWorkerHook reports whether the training containers of a JobSet have the worker hook.
 func HasWorkerHook(js *jobset.JobSet) bool {
 	return js.Annotations[trainer.AnnotationWorkerHook] != ""
 }
 
-// isActiveState reports whether a TrainJob in the given state runs its pods or is trying to.
-func isActiveState(state trainer.TrainJobState) bool {
-	return state == trainer.TrainJobPending || state == trainer.TrainJobRunning
-}
-
-// trainerJob returns the replicated job with the trainer step label and its status, or zero values. js may be nil.
-func trainerJob(js *jobset.JobSet, status *trainer.TrainJobStatus) (rjob jobset.ReplicatedJob, s trainer.JobStatus) {
-	if js != nil && TrainerIndex(js) >= 0 {
-		rjob = js.Spec.ReplicatedJobs[TrainerIndex(js)]
-	}
-	if i := slices.IndexFunc(status.JobsStatus, func(s trainer.JobStatus) bool { return s.Name == rjob.Name }); i >= 0 {
-		s = status.JobsStatus[i]
-	}
-	return rjob, s
+// PodSummary holds the pod information needed to compute a TrainJob's status.
+type PodSummary struct {
+	// Ready counts the current attempt's ready pods by replicated job.
+	Ready map[string]int32
+	// Succeeded counts the current attempt's pods whose main container has succeeded, by replicated job.
+	Succeeded map[string]int32
+	// Active contains the replicated jobs that have a pod from any attempt that has neither terminated nor been lost.
+	Active sets.Set[string]
+	// PartiallyExited contains the replicated jobs that have a ready pod in which a container has exited with code 0.
+	PartiallyExited sets.Set[string]
+	// Interrupted contains the replicated jobs that have a pod that exited with code 0 because the kubelet stopped it.
+	Interrupted sets.Set[string]
+	// BlockedBy describes what prevents the pods from starting, or nil.
+	BlockedBy *trainer.Blocker
+	// Preflight is the most severe result of the latest preflight run. If nil, the field is unchanged.
+	Preflight *trainer.PreflightStatus
+	// Start is when the training Jobs were last created or resumed. Any pod created before this time has been replaced.
+	Start time.Time
 }

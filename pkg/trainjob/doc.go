@@ -1,11 +1,7 @@
-// Package trainjob contains side-effect-free TrainJob logic: predicates, the timers of
-// KEP-2899, and the state machine that computes the status.
+// Package trainjob contains the side-effect-free logic that all components share: predicates over TrainJobs and JobSets, the
+// timers of KEP-2899, and the one-line description of a failure.
 //
-// Every status that the controllers write is the result of [Next], which guarantees that:
-//   - state, reason and message change together;
-//   - at most one of the Suspended, Complete and Failed conditions is present, and it is True;
-//   - a terminal state is permanent;
-//   - fields and conditions that other clients own, such as trainerStatus, are preserved.
+// Its subdirectories turn the observed objects into a status, in this order: podinfo, pending and recovery, and jobstatus.
 //
 // Functions in this package do not modify their arguments, call the API server or read the clock.
 package trainjob

@@ -60,9 +60,9 @@ func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.Tr
 	return &defaulted
 }
 
-// deadlineFrom returns what the TrainJob's deadline counts from. defaultFrom is the controller's setting, which applies only
+// DeadlineFrom returns what the TrainJob's deadline counts from. defaultFrom is the controller's setting, which applies only
 // to a new TrainJob until the first sync records it. Clients pass "".
-func deadlineFrom(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom) trainer.DeadlineFrom {
+func DeadlineFrom(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom) trainer.DeadlineFrom {
 	recorded := Limits(job).ActiveDeadlineFrom
 	return cmp.Or(recorded, defaultFrom, trainer.DeadlineFromCreation)
 }
@@ -71,7 +71,7 @@ func deadlineFrom(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom) train
 // TrainJob has no deadline, has finished, or is suspended (DeadlineFromResume only).
 func Deadline(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now time.Time) (time.Time, bool) {
 	seconds := Limits(job).ActiveDeadlineSeconds
-	paused := IsSuspended(job) && deadlineFrom(job, defaultFrom) == trainer.DeadlineFromResume
+	paused := IsSuspended(job) && DeadlineFrom(job, defaultFrom) == trainer.DeadlineFromResume
 	if seconds == nil || IsFinished(job) || paused {
 		return time.Time{}, false
 	}
@@ -124,11 +124,11 @@ func TTLExpired(job *trainer.TrainJob, now time.Time) bool {
 // prematurely.
 func DeadlineStart(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now time.Time) (start time.Time, resumed bool) {
 	created := job.CreationTimestamp.Time
-	if deadlineFrom(job, defaultFrom) != trainer.DeadlineFromResume {
+	if DeadlineFrom(job, defaultFrom) != trainer.DeadlineFromResume {
 		return created, false
 	}
 
-	at := resumeTime(job, metav1.NewTime(now))
+	at := NextResumeTime(job, metav1.NewTime(now))
 	if at == nil {
 		return created, false
 	}
@@ -142,9 +142,9 @@ func DeadlineStart(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now 
 	return at.Time, true
 }
 
-// resumeTime returns the value for status.resumeTime. It returns the current time if the TrainJob has been resumed
+// NextResumeTime returns the value for status.resumeTime. It returns the current time if the TrainJob has been resumed
 // since the last status write.
-func resumeTime(job *trainer.TrainJob, now metav1.Time) *metav1.Time {
+func NextResumeTime(job *trainer.TrainJob, now metav1.Time) *metav1.Time {
 	condition := meta.FindStatusCondition(job.Status.Conditions, string(trainer.TrainJobSuspended))
 	hasSuspendedCondition := condition != nil && condition.Status != metav1.ConditionFalse
 	wasSuspended := job.Status.State == trainer.TrainJobSuspended || hasSuspendedCondition || specChangedBeforeFirstSync(job)

@@ -97,3 +97,24 @@ func TestWithRunPolicy(t *testing.T) {
 	expectEqual(t, "limits with a deadline", limits(1, 9), Limits(WithRunPolicy(newJob(builders.Deadline(9)), policy)))
 	expectEqual(t, "limits after the first snapshot", trainer.LifecycleLimits{}, Limits(WithRunPolicy(withSnapshot, policy)))
 }
+
+func TestProgressDeadline(t *testing.T) {
+	own := newJob()
+	own.Spec.ProgressDeadlineSeconds = new(int32(60))
+	policy := &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(900))}
+	expectEqual(t, "no deadline", 0, ProgressDeadline(newJob()))
+	expectEqual(t, "the runtime's deadline", 15*time.Minute, ProgressDeadline(WithRunPolicy(newJob(), policy)))
+	expectEqual(t, "the TrainJob's deadline", time.Minute, ProgressDeadline(WithRunPolicy(own, policy)))
+}
+
+func TestBackoffLimit(t *testing.T) {
+	limit := func(spec, recorded *int32) *int32 {
+		job := newJob()
+		job.Spec.BackoffLimit, job.Status.Lifecycle = spec, &trainer.LifecycleLimits{BackoffLimit: recorded}
+		return Limits(job).BackoffLimit
+	}
+	three, five := new(int32(3)), new(int32(5))
+	expectEqual(t, "changed limit", five, limit(five, three))
+	expectEqual(t, "omitted limit", three, limit(nil, three))
+	expectEqual(t, "limit added later", nil, limit(five, nil))
+}

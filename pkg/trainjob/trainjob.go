@@ -38,12 +38,12 @@ func IsBeingDeleted(job *trainer.TrainJob) bool {
 
 // IsFinished reports whether the TrainJob is Complete or Failed.
 func IsFinished(job *trainer.TrainJob) bool {
-	return terminalCondition(job) != nil
+	return TerminalCondition(job) != nil
 }
 
 // TerminalState returns Complete or Failed for a finished TrainJob, and "" otherwise.
 func TerminalState(job *trainer.TrainJob) trainer.TrainJobState {
-	if c := terminalCondition(job); c != nil {
+	if c := TerminalCondition(job); c != nil {
 		return trainer.TrainJobState(c.Type)
 	}
 	return ""
@@ -51,7 +51,7 @@ func TerminalState(job *trainer.TrainJob) trainer.TrainJobState {
 
 // FinishTime returns the time at which the TrainJob became Complete or Failed. It returns false if the TrainJob has not finished.
 func FinishTime(job *trainer.TrainJob) (time.Time, bool) {
-	if c := terminalCondition(job); c != nil {
+	if c := TerminalCondition(job); c != nil {
 		return c.LastTransitionTime.Time, true
 	}
 	return time.Time{}, false
@@ -59,13 +59,13 @@ func FinishTime(job *trainer.TrainJob) (time.Time, bool) {
 
 // FailedWithReason reports whether the TrainJob is Failed with the given reason.
 func FailedWithReason(job *trainer.TrainJob, reason string) bool {
-	c := terminalCondition(job)
+	c := TerminalCondition(job)
 	return c != nil && c.Type == string(trainer.TrainJobFailed) && c.Reason == reason
 }
 
-// terminalCondition returns the Complete or Failed condition that is True. If another
+// TerminalCondition returns the Complete or Failed condition that is True. If another
 // client has set both, the earlier condition is returned.
-func terminalCondition(job *trainer.TrainJob) *metav1.Condition {
+func TerminalCondition(job *trainer.TrainJob) *metav1.Condition {
 	var first *metav1.Condition
 	for _, state := range []trainer.TrainJobState{trainer.TrainJobComplete, trainer.TrainJobFailed} {
 		c := meta.FindStatusCondition(job.Status.Conditions, string(state))

@@ -16,6 +16,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
@@ -28,7 +29,7 @@ import (
 // observeAttempt sets the parts of observed that depend on the JobSet and its children. It returns the delay after which they
 // must be recomputed, or zero.
 func (c *Controller) observeAttempt(
-	o *observation, js *jobset.JobSet, children podinfo.Children, observed *trainjob.Observed,
+	o *observation, js *jobset.JobSet, children podinfo.Children, observed *jobstatus.Observed,
 ) time.Duration {
 	in := recovery.Input{Job: trainjob.WithRunPolicy(o.job, o.runPolicy), JobSet: js, Children: children, Now: o.now}
 	in.LogErrors = c.logs.Errors(o.job)
@@ -47,20 +48,20 @@ func (c *Controller) observeAttempt(
 
 // needsConfirmation reports whether a status must not be written on the basis of cached objects, because it ends the attempt,
 // or completes a TrainJob whose training may have been interrupted.
-func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) bool {
-	if observed.Decision.Action != trainjob.ActionNone {
+func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed jobstatus.Observed) bool {
+	if observed.Decision.Action != recovery.ActionNone {
 		return true
 	}
 	if trainjob.IsFinished(job) || next.State != trainer.TrainJobComplete || !trainjob.IsSingleAttempt(observed.JobSet) {
 		return false
 	}
 	podsUnknown := len(observed.Pods.Succeeded) == 0
-	return podsUnknown || trainjob.CurrentFailure(next, observed.JobSet) != nil || trainjob.PodCacheIsStale(job, next, observed)
+	return podsUnknown || trainjob.CurrentFailure(next, observed.JobSet) != nil || jobstatus.PodCacheIsStale(job, next, observed)
 }
 
 // confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the
 // cached ones were stale. It returns a Stale error if the attempt has not ended after all.
-func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observed *trainjob.Observed) error {
+func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observed *jobstatus.Observed) error {
 	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(o.jobSet.Namespace).Get(ctx, o.jobSet.Name, metav1.GetOptions{})
 	if err != nil {
 		return fmt.Errorf("failed to get JobSet %q: %w", o.jobSet.Name, err)
@@ -76,7 +77,7 @@ func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observe
 	// The cached pods may have been deleted since, so their failures remain evidence.
 	live.FailedPods = slices.Concat(o.children.Pods, c.FailedPods(o.job))
 	c.observeAttempt(o, js, live, observed)
-	if observed.Decision.Action == trainjob.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {
+	if observed.Decision.Action == recovery.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {
 		return controller.ErrStale
 	}
 	return nil

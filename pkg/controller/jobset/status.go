@@ -16,6 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller/logsaver"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 )
 
 const (
@@ -37,7 +38,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 	observed := observeSpec(o, reasonErr)
 	observed.DeadlineFrom = c.DeadlineFrom
 	requeueAfter := c.observeAttempt(o, o.jobSet, o.children, &observed)
-	next := trainjob.Next(o.job, observed, o.now)
+	next := jobstatus.Next(o.job, observed, o.now)
 	c.logs.Observe(ctx, o.attempt(observed))
 
 	if wait := c.waitForPodCache(o, next, observed); wait > 0 {
@@ -69,7 +70,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 			return wait, nil
 		}
 
-		next = trainjob.Next(o.job, observed, o.now)
+		next = jobstatus.Next(o.job, observed, o.now)
 	}
 
 	if err := c.writeStatus(ctx, o, next, observed); err != nil {
@@ -81,7 +82,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 }
 
 // attempt returns the input of the log saver.
-func (o *observation) attempt(observed trainjob.Observed) logsaver.Attempt {
+func (o *observation) attempt(observed jobstatus.Observed) logsaver.Attempt {
 	return logsaver.Attempt{Job: o.job, JobSet: o.jobSet, Children: o.children, Decision: observed.Decision}
 }
 
@@ -123,8 +124,8 @@ func errorToReport(o *observation, actionErr error) (reasonErr *trainjob.ReasonE
 }
 
 // observeSpec returns the inputs of the status that follow from the spec and the snapshot. reasonErr may be nil.
-func observeSpec(o *observation, reasonErr *trainjob.ReasonError) trainjob.Observed {
-	observed := trainjob.Observed{RunPolicy: o.runPolicy, ClaimTemplates: o.claimTemplates, Error: reasonErr}
+func observeSpec(o *observation, reasonErr *trainjob.ReasonError) jobstatus.Observed {
+	observed := jobstatus.Observed{RunPolicy: o.runPolicy, ClaimTemplates: o.claimTemplates, Error: reasonErr}
 	if o.snapshot != nil && !trainjob.IsFinished(o.job) && !trainjob.SnapshotRecorded(o.job, o.snapshot) {
 		observed.Snapshot = runtimesnapshot.Reference(o.snapshot)
 	}
@@ -145,10 +146,10 @@ func observeSpec(o *observation, reasonErr *trainjob.ReasonError) trainjob.Obser
 }
 
 // waitForPodCache returns how much longer the status write waits for a stale pod cache, or zero.
-func (c *Controller) waitForPodCache(o *observation, next *trainer.TrainJobStatus, observed trainjob.Observed) time.Duration {
+func (c *Controller) waitForPodCache(o *observation, next *trainer.TrainJobStatus, observed jobstatus.Observed) time.Duration {
 	deadline := o.state.podCacheDeadline
 	switch {
-	case !trainjob.PodCacheIsStale(o.job, next, observed):
+	case !jobstatus.PodCacheIsStale(o.job, next, observed):
 		deadline = time.Time{}
 	case deadline.IsZero():
 		deadline = o.now.Add(podWatchTimeout)
@@ -162,7 +163,7 @@ func (c *Controller) waitForPodCache(o *observation, next *trainer.TrainJobStatu
 }
 
 // writeStatus writes the status and remembers the result for the next sync.
-func (c *Controller) writeStatus(ctx context.Context, o *observation, next *trainer.TrainJobStatus, observed trainjob.Observed) error {
+func (c *Controller) writeStatus(ctx context.Context, o *observation, next *trainer.TrainJobStatus, observed jobstatus.Observed) error {
 	changed, err := c.WriteStatus(ctx, o.job, next, observed)
 	switch {
 	case changed:
@@ -181,7 +182,7 @@ func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
 	if !changesOnlyDetails(current, next) {
 		return 0
 	}
-	if trainjob.HasActiveJobs(current) && !trainjob.HasActiveJobs(next) {
+	if jobstatus.HasActiveJobs(current) && !jobstatus.HasActiveJobs(next) {
 		return 0 // Kueue does not release quota until no Jobs are active.
 	}
 

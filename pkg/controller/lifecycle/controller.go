@@ -22,6 +22,7 @@ import (
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
@@ -114,8 +115,8 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 }
 
 // observe returns the inputs of the status. js is the JobSet that the TrainJob controls, or nil.
-func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, now time.Time) trainjob.Observed {
-	observed := trainjob.Observed{DeadlineFrom: c.DeadlineFrom}
+func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, now time.Time) jobstatus.Observed {
+	observed := jobstatus.Observed{DeadlineFrom: c.DeadlineFrom}
 	if trainjob.UsesExternalRuntime(job) {
 		return observed
 	}
@@ -160,7 +161,7 @@ func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob,
 
 	observed := c.observe(job, js, children, now)
 	observed.Failure = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: c.deadlineMessage(job, js, now)}
-	next := trainjob.Next(job, observed, now)
+	next := jobstatus.Next(job, observed, now)
 	if _, err := c.WriteStatus(ctx, job, next, observed); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/pkg/util/httpserver"
 	"github.com/trainjob/controller/pkg/util/logtail"
 )
@@ -36,7 +37,7 @@ type Attempt struct {
 	// JobSet is the JobSet that the TrainJob controls, or nil.
 	JobSet   *jobset.JobSet
 	Children podinfo.Children
-	Decision trainjob.Decision
+	Decision recovery.Decision
 }
 
 // Saver reads and saves logs. It is safe for concurrent use, except for calls with the same TrainJob.

@@ -25,8 +25,8 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
@@ -122,7 +122,7 @@ func (f *fixture) fail(index int, opts ...builders.PodOption) Attempt {
 		Job:      f.job,
 		JobSet:   js,
 		Children: podinfo.Children{Jobs: []*podinfo.Job{podinfo.FromJob(owner)}, Pods: []*podinfo.Pod{info}},
-		Decision: trainjob.Decision{LastFailure: info.Identify(cause)},
+		Decision: recovery.Decision{LastFailure: info.Identify(cause)},
 	}
 }
 
@@ -136,7 +136,7 @@ func (f *fixture) sync(a Attempt) time.Duration {
 
 // end ends the attempt, and returns the delay that remains when the background tasks have ended or are blocked.
 func (f *fixture) end(a Attempt) time.Duration {
-	a.Decision.Action = trainjob.ActionRestart
+	a.Decision.Action = recovery.ActionRestart
 	f.sync(a)
 
 	return f.sync(a)

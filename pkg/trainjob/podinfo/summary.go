@@ -48,7 +48,7 @@ type Children struct {
 	UnschedulableGang *trainer.Blocker
 }
 
-// Summarize aggregates a JobSet's Jobs, pods and Events into the PodSummary used by trainjob.Next. js may be nil.
+// Summarize aggregates a JobSet's Jobs, pods and Events into the PodSummary used by jobstatus.Next. js may be nil.
 // It also returns the delay after which the summary can change even if no object does, or zero.
 func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now time.Time) (trainjob.PodSummary, time.Duration) {
 	summary := CountPods(js, children, now)

@@ -1,4 +1,4 @@
-package recovery
+package recovery_test
 
 import (
 	"slices"
@@ -30,7 +30,7 @@ func TestOwnErrors(t *testing.T) {
 			now: 160,
 			opts: with(pod("p0", raised(50, 50)), recorded(50), jobFailing(51), pod("p1", deleted(51), unreachable), recorded(100),
 				removed("p0")),
-			want: "Restart Disruption/NodeLost p1", excused: "p0",
+			want: "Restart Disruption/NodeLost p1",
 		},
 		"a dead node whose pod had finished explains nothing": {
 			now:  160,
@@ -40,12 +40,12 @@ func TestOwnErrors(t *testing.T) {
 		"an eviction explains a later exception": {
 			now:  110,
 			opts: with(pod("p1", evicted(100)), pod("p0", raised(101, 102)), failedAt(100)),
-			want: "Restart Disruption/Evicted p1", excused: "p0",
+			want: "Restart Disruption/Evicted p1",
 		},
 		"an eviction explains an exception on a node whose clock is behind": {
 			now:  110,
 			opts: with(pod("p1", evicted(100)), pod("p0", raised(95, 96)), failedAt(100)),
-			want: "Restart Disruption/Evicted p1", excused: "p0",
+			want: "Restart Disruption/Evicted p1",
 		},
 		"an exception well before an eviction": {
 			now: 110, opts: with(pod("p1", evicted(100)), pod("p0", raised(94, 102)), failedAt(100)), want: exception,
@@ -61,7 +61,7 @@ func TestOwnErrors(t *testing.T) {
 		},
 		"the Job deletes a pod that exits slowly on a node whose clock is ahead": {
 			now: 130,
-			opts: with(pod("p1", lostPeer(101)), jobFailing(102), pod("p0", deleted(102), raised(105, 125)), seenAndRemoved("p0"),
+			opts: with(pod("p1", lostPeer(101)), jobFailing(102), pod("p0", deleted(102), raised(105, 125)), removed("p0"),
 				recorded(120), failedAt(102)),
 			want: exception,
 		},
@@ -84,7 +84,7 @@ func TestOwnErrors(t *testing.T) {
 		"elastic: a disruption explains an exception for two minutes after its pod stopped": {
 			now:  250,
 			opts: with(elastic, pod("p1", evicted(100), exited(143, 130)), recorded(130), removed("p1"), pod("p0", raised(250, 250))),
-			want: "Restart Disruption/Evicted p1", excused: "p0",
+			want: "Restart Disruption/Evicted p1",
 		},
 		"elastic: a disruption does not explain a later exception": {
 			now:  251,
@@ -94,7 +94,7 @@ func TestOwnErrors(t *testing.T) {
 		"elastic: a dead node explains an exception for two minutes after its pod was lost": {
 			now:  280,
 			opts: with(elastic, pod("p1", unreachable, evicted(120)), pod("p0", raised(280, 280))),
-			want: "Restart Disruption/NodeLost p1", excused: "p0",
+			want: "Restart Disruption/NodeLost p1",
 		},
 		"elastic: a dead node does not explain a later exception": {
 			now: 281, opts: with(elastic, pod("p1", unreachable, evicted(120)), pod("p0", raised(281, 281))), want: exception,
@@ -103,7 +103,7 @@ func TestOwnErrors(t *testing.T) {
 			now: 910,
 			opts: with(elastic, parallelism(3), pod("p1", evicted(100)), recorded(100), removed("p1"),
 				pod("p2", evicted(900)), recorded(900), removed("p2"), pod("p0", raised(910, 910))),
-			want: "Restart Disruption/Evicted p1", excused: "p0",
+			want: "Restart Disruption/Evicted p1",
 		},
 		"elastic: a disruption is not forgotten with a later one whose pod has been replaced": {
 			now: 150,
@@ -120,7 +120,7 @@ func TestOwnErrors(t *testing.T) {
 		"elastic: an eviction is not counted because of an exception that training survived": {
 			now:  900,
 			opts: with(elastic, pod("p1", raised(100, 100)), recorded(100), pod("p0", evicted(900))),
-			want: "Restart Disruption/Evicted p0", excused: "p1",
+			want: "Restart Disruption/Evicted p0",
 		},
 		"elastic: an exception that training survived does not hide the one that ends it": {
 			now: 900, opts: with(elastic, pod("p1", raised(100, 100)), recorded(100), pod("p0", raised(900, 900))), want: exception,
@@ -157,7 +157,7 @@ func TestWaitingPodTakesTheNodeOfItsPeer(t *testing.T) {
 			})
 		}
 		w := newWorld(secondAttempt, pod("p0", timeout), jobFailing(902),
-			pod("p1", deleted(902), exited(143, 903), scheduled), seenAndRemoved("p1"), recorded(903), failedAt(902))
+			pod("p1", deleted(902), exited(143, 903), scheduled), removed("p1"), recorded(903), failedAt(902))
 
 		if got := describe(w, w.decide(904)); !strings.HasPrefix(got, want) {
 			t.Errorf("scheduled at second %d: got %q, want %q", scheduledAt, got, want)
@@ -169,10 +169,9 @@ func TestSuspectedDisruptions(t *testing.T) {
 	const suspected = "Restart SuspectedDisruption/PodNotStarted p1"
 	timeout := failedWith("torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined.", 900)
 	waitedInVain := func(opts ...option) []option {
-		return append(opts, pod("p1", unscheduled, deletionConfirmed(901)), seenAndRemoved("p1"), recorded(901), failedAt(901))
+		return append(opts, pod("p1", unscheduled, deletionConfirmed(901)), removed("p1"), recorded(901), failedAt(901))
 	}
-	minNodes := func(n int32) option { return status(func(s *trainer.TrainJobStatus) { s.Elastic.MinNodes = n }) }
-	earlier := func(n int32) option { return history(trainer.RecoveryStatus{SuspectedDisruptions: n}) }
+	earlier := func(n int32) option { return history(trainer.RecoveryStatus{ExcusedAttempts: n}) }
 	runningAtOnce := func(w *world) {
 		w.job.Status.FirstRunningTime = new(w.jobSet.CreationTimestamp)
 		w.job.Status.Training = &trainer.TrainingStatus{Attempt: 2, ReadyTime: w.jobSet.CreationTimestamp}
@@ -182,7 +181,7 @@ func TestSuspectedDisruptions(t *testing.T) {
 			now: 905, opts: waitedInVain(secondAttempt, pod("p0", timeout)), want: suspected,
 		},
 		"an unknown error while a pod waits for a node": {
-			now: 905, opts: waitedInVain(secondAttempt, pod("p0", exited(1, 900))), want: suspected, excused: "p0",
+			now: 905, opts: waitedInVain(secondAttempt, pod("p0", exited(1, 900))), want: suspected,
 		},
 		"the sixteenth": {now: 905, opts: waitedInVain(secondAttempt, earlier(15), pod("p0", timeout)), want: suspected},
 		"the seventeenth": {
@@ -260,7 +259,7 @@ func TestCleanup(t *testing.T) {
 	runCases(t, map[string]testCase{
 		"the node of an initializer's replacement is deleted": {
 			now:  100,
-			opts: slices.Concat(replacedInitializer, with(pod("init-replacement", deletionConfirmed(99)), seenAndRemoved("init-replacement"))),
+			opts: slices.Concat(replacedInitializer, with(pod("init-replacement", deletionConfirmed(99)), removed("init-replacement"))),
 			want: "None",
 		},
 		"a drain removes a succeeded pod from a node whose clock is ahead": {
@@ -268,17 +267,17 @@ func TestCleanup(t *testing.T) {
 		},
 		"a drain does not erase a crash": {
 			now:  101,
-			opts: with(pod("p1", exited(1, 100)), recorded(100), drained("p1"), seenAndRemoved("p1"), failedAt(100)),
+			opts: with(pod("p1", exited(1, 100)), recorded(100), drained("p1"), removed("p1"), failedAt(100)),
 			want: "Restart Error/Error p1 counted",
 		},
 		"the deletion of index 0 does not erase its crash": {
 			now:  110,
-			opts: with(elastic, pod("p0", exited(1, 100)), seenAndRemoved("p0"), pod("p0", exited(1, 100), deletionConfirmed(102))),
+			opts: with(elastic, pod("p0", exited(1, 100)), removed("p0"), pod("p0", exited(1, 100), deletionConfirmed(102))),
 			want: "Restart Error/Error p0 counted",
 		},
 		"a resume that has not reached the Job does not erase an interruption": {
 			now: 110,
-			opts: with(pod("p0", exited(0, 90)), pod("p1", evicted(80), exited(0, 90)), seenAndRemoved("p1"), succeededPods("node", 2),
+			opts: with(pod("p0", exited(0, 90)), pod("p1", evicted(80), exited(0, 90)), removed("p1"), succeededPods("node", 2),
 				jobSetFinished(jobset.JobSetCompleted), status(func(s *trainer.TrainJobStatus) { s.ResumeTime = new(timeAt(100)) })),
 			want: "Restart Disruption/Evicted p1",
 		},

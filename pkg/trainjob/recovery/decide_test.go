@@ -1,4 +1,4 @@
-package recovery
+package recovery_test
 
 import (
 	"fmt"
@@ -13,6 +13,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -173,13 +174,13 @@ func TestEnding(t *testing.T) {
 		},
 		"elastic: the kubelet confirms the deletion of index 0 after the Job was resumed": {
 			now: 171,
-			opts: with(elastic, pod("p0", exited(143, 169), deletionConfirmed(170)), seenAndRemoved("p0"),
+			opts: with(elastic, pod("p0", exited(143, 169), deletionConfirmed(170)), removed("p0"),
 				editJob("node", func(job *batchv1.Job) { job.Status.StartTime = new(timeAt(170)) })),
 			want: "None",
 		},
 		"elastic: index 0 is deleted and exits with code 0 before the controller syncs": {
 			now: 103,
-			opts: with(elastic, pod("p0", deleted(100)), seenAndRemoved("p0"), pod("p0", exited(0, 101), deletionConfirmed(102)),
+			opts: with(elastic, pod("p0", deleted(100)), removed("p0"), pod("p0", exited(0, 101), deletionConfirmed(102)),
 				succeededPods("node", 1)),
 			want: "Restart Disruption/Deleted p0",
 		},
@@ -210,7 +211,7 @@ func TestEnding(t *testing.T) {
 		},
 		"elastic: index 1 exits with code 0 at a node shutdown, and minNodes is 2": {
 			now: 105,
-			opts: with(elastic, status(func(s *trainer.TrainJobStatus) { s.Elastic.MinNodes = 2 }),
+			opts: with(elastic, minNodes(2),
 				pod("p1", exited(0, 100), nodeShutdown(102)), succeededPods("node", 1)),
 			want: "Restart Disruption/NodeShutdown p1",
 		},
@@ -270,14 +271,18 @@ func TestFailedJobSetWaitsForOtherJobs(t *testing.T) {
 	})
 
 	w := newWorld(launcherFailed()...)
-	next := trainjob.Next(w.job, trainjob.Observed{JobSet: w.jobSet, Decision: w.decide(101)}, builders.Time(101))
+	next := jobstatus.Next(w.job, jobstatus.Observed{JobSet: w.jobSet, Decision: w.decide(101)}, builders.Time(101))
 	expect(t, "state while the decision is deferred", trainer.TrainJobPending, next.State)
 }
 
 func TestCause(t *testing.T) {
 	oom := exitedWith(corev1.ContainerStateTerminated{ExitCode: 137, Reason: "OOMKilled", FinishedAt: timeAt(101)})
 	onFailure := editJob("node", func(job *batchv1.Job) { job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyOnFailure })
-	scaledDown := status(func(s *trainer.TrainJobStatus) { s.Elastic.LastScaleDownTime = new(timeAt(95)) })
+	scaledDown := func(w *world) {
+		pod("p2", deleted(90))(w)
+		recorded(90)(w)
+		removed("p2")(w)
+	}
 	runCases(t, map[string]testCase{
 		"the earliest crash": {
 			now: 105, opts: with(pod("p0", exited(1, 101)), pod("p1", exited(1, 100)), failedAt(102)), want: "Restart Error/Error p1 counted",
@@ -293,7 +298,7 @@ func TestCause(t *testing.T) {
 		},
 		"a node shutdown explains an earlier error": {
 			now:  110,
-			opts: with(pod("p0", exited(1, 100)), recorded(100), pod("p1", deleted(101), exited(143, 103), nodeShutdown(105)), seenAndRemoved("p1"), failedAt(101)),
+			opts: with(pod("p0", exited(1, 100)), recorded(100), pod("p1", deleted(101), exited(143, 103), nodeShutdown(105)), removed("p1"), failedAt(101)),
 			want: "Restart Disruption/NodeShutdown p1",
 		},
 		"a pod that does not terminate explains an earlier error": {
@@ -317,10 +322,10 @@ func TestCause(t *testing.T) {
 		},
 
 		"a deletion explains a later error": {
-			now: 105, opts: with(pod("p1", deleted(100)), seenAndRemoved("p1"), pod("p0", exited(1, 100)), failedAt(101)), want: "Restart Disruption/Deleted p1",
+			now: 105, opts: with(pod("p1", deleted(100)), removed("p1"), pod("p0", exited(1, 100)), failedAt(101)), want: "Restart Disruption/Deleted p1",
 		},
 		"the Job deletes a pod after a crash": {
-			now: 105, opts: with(pod("p1", exited(1, 100)), pod("p0", deleted(101)), seenAndRemoved("p0"), failedAt(101)), want: "Restart Error/Error p1 counted",
+			now: 105, opts: with(pod("p1", exited(1, 100)), pod("p0", deleted(101)), removed("p0"), failedAt(101)), want: "Restart Error/Error p1 counted",
 		},
 		"the Job deletes a pod in the second of the crash, before its status is cached": {
 			now:  105,
@@ -328,17 +333,17 @@ func TestCause(t *testing.T) {
 			want: "Restart Error/Error p1 counted",
 		},
 		"the clock of the crashed pod's node is ahead": {
-			now: 105, opts: with(pod("p1", exited(1, 104)), pod("p0", deleted(101)), seenAndRemoved("p0"), failedAt(101)), want: "Restart Error/Error p1 counted",
+			now: 105, opts: with(pod("p1", exited(1, 104)), pod("p0", deleted(101)), removed("p0"), failedAt(101)), want: "Restart Error/Error p1 counted",
 		},
 		"the clock of the Job controller is ahead": {
-			now: 105, opts: with(pod("p1", exited(1, 100)), pod("p0", deleted(101)), seenAndRemoved("p0"), failedAt(104)), want: "Restart Error/Error p1 counted",
+			now: 105, opts: with(pod("p1", exited(1, 100)), pod("p0", deleted(101)), removed("p0"), failedAt(104)), want: "Restart Error/Error p1 counted",
 		},
 		"no failed pod is left":                {now: 105, opts: with(removed("p0", "p1"), failedAt(101)), want: "Restart Disruption/Deleted"},
 		"no failed pod is left with OnFailure": {now: 105, opts: with(onFailure, removed("p0", "p1"), failedAt(101)), want: "Restart Error/Error counted"},
 
 		"the Job deletes its pods because a sidecar has restarted too often": {
 			now:  105,
-			opts: with(onFailure, pod("p0", deleted(101)), pod("p1", deleted(101)), seenAndRemoved("p0"), seenAndRemoved("p1"), failedAt(101)),
+			opts: with(onFailure, pod("p0", deleted(101)), pod("p1", deleted(101)), removed("p0"), removed("p1"), failedAt(101)),
 			want: "Restart Error/Error counted",
 		},
 		"a disruption is forgotten once the replacement is ready": {
@@ -405,7 +410,7 @@ func TestPolicy(t *testing.T) {
 			state.Message = `{"faultyIndexes":[` + rank + `],` + state.Message[1:]
 		}
 	}
-	avoiding := history(trainer.RecoveryStatus{ExcludedNodes: []trainer.ExcludedNode{{Name: "n"}}})
+	avoiding := history(trainer.RecoveryStatus{Nodes: []trainer.AvoidedNode{{Name: "n", Faulty: true, Excluded: true}}})
 	unschedulable := pod("p1", builders.MarkUnschedulable("no nodes"))
 	runCases(t, map[string]testCase{
 		"the last retry": {
@@ -441,17 +446,17 @@ func TestPolicy(t *testing.T) {
 		"preflight blames another rank": {now: 9, opts: failure(pod("p0", blames("1")), pod("p1")), want: "Restart NodeFault/CheckFailed p1"},
 		"preflight blames a rank whose pod the Job has already removed": {
 			now:  9,
-			opts: failure(neverReady, pod("p0", blames("1")), pod("p1", deleted(6), exited(143, 7)), seenAndRemoved("p1")),
+			opts: failure(neverReady, pod("p0", blames("1")), pod("p1", deleted(6), exited(143, 7)), removed("p1")),
 			want: "Restart NodeFault/CheckFailed p1",
 		},
 		"preflight blames a rank that does not exist": {
 			now: 9, opts: failure(neverReady, pod("p0", blames("7")), pod("p1")), want: "Restart Preflight/PeerFailed p0",
 		},
 		"the sixteenth node fault": {
-			now: 9, opts: failure(history(trainer.RecoveryStatus{NodeFaults: 15}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1",
+			now: 9, opts: failure(history(trainer.RecoveryStatus{ExcusedAttempts: 15}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1",
 		},
 		"the seventeenth node fault": {
-			now: 9, opts: failure(history(trainer.RecoveryStatus{NodeFaults: 16}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1 counted",
+			now: 9, opts: failure(history(trainer.RecoveryStatus{ExcusedAttempts: 16}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1 counted",
 		},
 
 		"preflight reschedules once": {
@@ -478,24 +483,29 @@ func TestPolicy(t *testing.T) {
 }
 
 func TestExcludedNodes(t *testing.T) {
-	var full []trainer.ExcludedNode
-	for i := range maxExcludedNodes {
-		full = append(full, trainer.ExcludedNode{Name: fmt.Sprint("n", i)})
+	excluded := func(name string) trainer.AvoidedNode {
+		return trainer.AvoidedNode{Name: name, Reason: "CheckFailed", Faulty: true, Excluded: true}
+	}
+	var full []trainer.AvoidedNode
+	for i := range 64 {
+		full = append(full, excluded(fmt.Sprint("n", i)))
 	}
 	faults := with(status(func(s *trainer.TrainJobStatus) { s.Resources.NumNodes = new(int32(3)) }),
 		pod("p1", preflightExit(21, "Node")), pod("p2", preflightExit(21, "Node")), failedAt(6))
-	faulty := []trainer.ExcludedNode{{Name: "node-p1", Reason: "CheckFailed"}, {Name: "node-p2", Reason: "CheckFailed"}}
-	expect(t, "nodes", faulty, newWorld(faults...).decide(9).Recovery.ExcludedNodes)
+	faulty := []trainer.AvoidedNode{excluded("node-p1"), excluded("node-p2")}
+	expect(t, "nodes", faulty, newWorld(faults...).decide(9).Recovery.Nodes)
 
-	w := newWorld(append(faults, history(trainer.RecoveryStatus{ExcludedNodes: full}))...)
-	expect(t, "nodes when the list is full", append(full[2:], faulty...), w.decide(9).Recovery.ExcludedNodes)
+	w := newWorld(append(faults, history(trainer.RecoveryStatus{Nodes: full}))...)
+	expect(t, "nodes when the list is full", append(full[2:], faulty...), w.decide(9).Recovery.Nodes)
 
-	w = newWorld(neverReady, history(trainer.RecoveryStatus{ExcludedNodes: faulty}), pod("p1", builders.MarkUnschedulable("no nodes")))
-	expect(t, "nodes after a scheduling timeout", nil, w.decide(600).Recovery.ExcludedNodes)
+	w = newWorld(neverReady, history(trainer.RecoveryStatus{Nodes: faulty}), pod("p1", builders.MarkUnschedulable("no nodes")))
+	afterTimeout := w.decide(600).Recovery
+	expect(t, "excluded nodes after a scheduling timeout", nil, trainjob.ExcludedNodes(afterTimeout))
+	expect(t, "avoided nodes after a scheduling timeout", []string{"node-p1", "node-p2"}, trainjob.AvoidedNodes(afterTimeout))
 }
 
 func TestBackoff(t *testing.T) {
-	recovery := trainer.RecoveryStatus{NodeFaults: 5}
+	state := trainer.RecoveryStatus{ExcusedAttempts: 5}
 	for i, step := range []struct {
 		// failure occurs at the given second. The pods became ready at t=10s.
 		failure builders.PodOption
@@ -515,12 +525,14 @@ func TestBackoff(t *testing.T) {
 		{exited(1, 20), 20, 0},
 		{exited(1, 20), 20, 10 * time.Second},
 	} {
-		w := newWorld(history(recovery), pod("p1", step.failure), failedAt(step.second+1))
+		w := newWorld(history(state), pod("p1", step.failure), failedAt(step.second+1))
 		w.job.Spec.BackoffLimit = new(int32(100))
-		recovery = *w.decide(1000).Recovery
-		expect(t, fmt.Sprint("backoff after failure ", i+1), step.want, recovery.NextAttemptTime.Sub(builders.Time(1000)))
+		state = *w.decide(step.second).Recovery
+		expect(t, fmt.Sprint("backoff after failure ", i+1), step.want, state.NextAttemptTime.Sub(builders.Time(step.second)))
 	}
-	expect(t, "counted failures", 11, recovery.CountedFailures)
-	expect(t, "node faults after a long attempt", 0, recovery.NodeFaults)
-	expect(t, "backoff after many failures", maxBackoff, backoff(1<<30))
+	expect(t, "counted failures", 11, state.CountedFailures)
+	expect(t, "node faults after a long attempt", 0, state.ExcusedAttempts)
+
+	w := newWorld(history(trainer.RecoveryStatus{ShortAttempts: 1 << 30}), pod("p1", exited(1, 20)), failedAt(20))
+	expect(t, "backoff after many failures", 5*time.Minute, w.decide(20).Recovery.NextAttemptTime.Sub(builders.Time(20)))
 }

@@ -1,4 +1,4 @@
-package recovery
+package recovery_test
 
 import (
 	"cmp"
@@ -12,12 +12,12 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -32,9 +32,9 @@ type world struct {
 	jobSet *jobset.JobSet
 	jobs   []*batchv1.Job
 	pods   []*corev1.Pod
-	// gone holds pods that the controller saw before they were removed.
-	gone   []*corev1.Pod
-	server ProgressServerState
+	// watched holds the versions of the pods that the watch has delivered since the last status write.
+	watched []*corev1.Pod
+	server  recovery.ProgressServerState
 }
 
 type option = func(*world)
@@ -43,7 +43,7 @@ type option = func(*world)
 func newWorld(opts ...option) *world {
 	w := &world{
 		job:    builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10))),
-		server: ProgressServerState{AvailableSince: builders.Epoch, MaxReportDelay: reportDelay},
+		server: recovery.ProgressServerState{AvailableSince: builders.Epoch, MaxReportDelay: reportDelay},
 	}
 	w.job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(3))}
 	w.job.Status.Training = &trainer.TrainingStatus{Attempt: 1, ReadyTime: timeAt(10)}
@@ -60,26 +60,29 @@ func newWorld(opts ...option) *world {
 	return w
 }
 
-func (w *world) decide(now int) trainjob.Decision { return Decide(w.input(now)) }
+func (w *world) decide(now int) recovery.Decision { return recovery.Decide(w.input(now)) }
 
-func (w *world) input(now int) Input {
-	in := Input{Job: w.job, JobSet: w.jobSet, ProgressServer: w.server, Now: builders.Time(now)}
+func (w *world) input(now int) recovery.Input {
+	in := recovery.Input{Job: w.job, JobSet: w.jobSet, ProgressServer: w.server, Now: builders.Time(now)}
 	for _, job := range w.jobs {
 		in.Children.Jobs = append(in.Children.Jobs, podinfo.FromJob(job))
 	}
 	for _, pod := range w.pods {
 		in.Children.Pods = append(in.Children.Pods, podinfo.FromPod(pod))
 	}
-	for _, pod := range w.gone {
-		in.Children.FailedPods = append(in.Children.FailedPods, podinfo.FromPod(pod))
+	for _, pod := range w.watched {
+		if version := podinfo.FromPod(pod); version.Failure != nil {
+			version.InWatchOrder = true
+			in.Children.FailedPods = append(in.Children.FailedPods, version)
+		}
 	}
 	return in
 }
 
 // describe formats a decision as "ACTION [REASON] [CATEGORY/REASON POD] [counted]", with "None" for no action.
-func describe(w *world, d trainjob.Decision) string {
+func describe(w *world, d recovery.Decision) string {
 	parts := []string{string(d.Action), d.Reason}
-	if d.Action == trainjob.ActionNone {
+	if d.Action == recovery.ActionNone {
 		parts[0] = "None"
 	}
 	if f := d.LastFailure; f != nil {
@@ -101,8 +104,6 @@ type testCase struct {
 	opts []option
 	// want is the result of describe.
 	want string
-	// excused is the pod of the excused error. It is checked only if it is set.
-	excused string
 	// warning is a substring of the warning, or "" if there must be none.
 	warning string
 	// requeue is the expected delay in seconds. It is checked only if it is set.
@@ -119,16 +120,14 @@ func runCases(t *testing.T, cases map[string]testCase) {
 			if got := d.Warning; (got == nil) != (tc.warning == "") || got != nil && !strings.Contains(got.Message, tc.warning) {
 				t.Errorf("Got warning %+v, want one that contains %q", got, tc.warning)
 			}
-			if tc.excused != "" {
-				expect(t, "pod of the excused error", tc.excused, ptr.Deref(d.ExcusedError, trainer.Failure{}).Pod)
-			}
 			if tc.requeue > 0 {
 				expect(t, "requeue delay", time.Duration(tc.requeue)*time.Second, d.RequeueAfter)
 			}
 			expect(t, "TrainJob after the decision", before, w.job)
 
 			slices.Reverse(w.pods)
-			expect(t, "decision with the pods in another order", d, w.decide(tc.now))
+			slices.Reverse(w.jobs)
+			expect(t, "decision with the Jobs and pods in another order", d, w.decide(tc.now))
 		})
 	}
 }
@@ -141,16 +140,26 @@ func handsOff(w *world) {
 }
 
 func elastic(w *world) {
-	w.job.Status.Elastic = &trainer.ElasticStatus{MinNodes: 1, MaxNodes: 4}
+	minNodes(1)(w)
 	w.jobs[0].Spec.SuccessPolicy = &batchv1.SuccessPolicy{}
 }
+
+func minNodes(n int32) option {
+	return func(w *world) {
+		trainjob.SetElasticBounds(w.jobSet, n, 4)
+		w.job.Status.Elastic = &trainer.ElasticStatus{MinNodes: n, MaxNodes: 4}
+	}
+}
+
+// withoutRetries makes the Job "node" fail with its first pod, as in the bundled runtimes.
+func withoutRetries(w *world) { w.jobs[0].Spec.BackoffLimit = new(int32(0)) }
 
 // mpi turns the two pods into workers, and adds the launcher "l" that decides success.
 func mpi(w *world) {
 	w.jobSet.Spec.ReplicatedJobs[0].Template.Labels = nil
 	w.jobSet.Spec.SuccessPolicy = &jobset.SuccessPolicy{Operator: jobset.OperatorAll, TargetReplicatedJobs: []string{"launcher"}}
 	withReplicatedJob("launcher", trainer.StepTrainer, 1)(w)
-	pod("l")(w)
+	pod("l", func(pod *corev1.Pod) { pod.Spec.Volumes = []corev1.Volume{{Name: "mpi-hostfile"}} })(w)
 }
 
 func withReplicatedJob(name, step string, pods int32) option {
@@ -169,8 +178,8 @@ func status(change func(*trainer.TrainJobStatus)) option {
 	return func(w *world) { change(&w.job.Status) }
 }
 
-func history(recovery trainer.RecoveryStatus) option {
-	return func(w *world) { w.job.Status.Recovery = &recovery }
+func history(state trainer.RecoveryStatus) option {
+	return func(w *world) { w.job.Status.Recovery = &state }
 }
 
 func neverReady(w *world) {
@@ -185,7 +194,7 @@ func recorded(now int) option {
 		d := w.decide(now)
 		w.job.Status.LastFailure = cmp.Or(d.LastFailure, w.job.Status.LastFailure)
 		w.job.Status.Recovery = cmp.Or(d.Recovery, w.job.Status.Recovery)
-		w.gone = nil
+		w.watched = nil
 	}
 }
 
@@ -211,15 +220,16 @@ func jobSetFinished(condition jobset.JobSetConditionType) option {
 	return func(w *world) { builders.MarkFinished(condition, "Reason", "Message")(w.jobSet) }
 }
 
-// failedAt marks the Job "node" and the JobSet as failed.
+// failedAt marks the Job "node" and the JobSet as failed. The pods that had not terminated are gone by then.
 func failedAt(second int) option {
 	return func(w *world) {
+		w.pods = slices.DeleteFunc(w.pods, func(pod *corev1.Pod) bool { return !podinfo.FromPod(pod).Terminated })
 		jobFailing(second)(w)
 		jobSetFinished(jobset.JobSetFailed)(w)
 	}
 }
 
-// pod modifies a pod, or creates it as running and ready.
+// pod modifies a pod, or creates it as running and ready. The watch delivers the result.
 func pod(name string, opts ...builders.PodOption) option {
 	return func(w *world) {
 		i := slices.IndexFunc(w.pods, func(pod *corev1.Pod) bool { return pod.Name == name })
@@ -237,23 +247,19 @@ func pod(name string, opts ...builders.PodOption) option {
 		for _, opt := range opts {
 			opt(w.pods[i])
 		}
+		w.watched = append(w.watched, w.pods[i].DeepCopy())
 	}
 }
 
-// removed removes pods without the controller noticing their last state.
+// removed removes pods.
 func removed(names ...string) option {
 	return func(w *world) {
 		w.pods = slices.DeleteFunc(w.pods, func(pod *corev1.Pod) bool { return slices.Contains(names, pod.Name) })
 	}
 }
 
-// seenAndRemoved removes a pod whose last state the controller has retained.
-func seenAndRemoved(name string) option {
-	return func(w *world) {
-		w.gone = append(w.gone, w.pods[slices.IndexFunc(w.pods, func(pod *corev1.Pod) bool { return pod.Name == name })])
-		removed(name)(w)
-	}
-}
+// unwatched drops the versions that the watch has delivered, as a restart of the controller does.
+func unwatched(w *world) { w.watched = nil }
 
 func notReady(pod *corev1.Pod) {
 	pod.Status.Conditions = slices.DeleteFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady })
@@ -277,6 +283,11 @@ func exitedWith(state corev1.ContainerStateTerminated) builders.PodOption {
 
 func exited(code int32, second int) builders.PodOption {
 	return exitedWith(corev1.ContainerStateTerminated{ExitCode: code, FinishedAt: timeAt(second)})
+}
+
+// ranSince sets the start time of a container that has exited.
+func ranSince(second int) builders.PodOption {
+	return func(pod *corev1.Pod) { pod.Status.ContainerStatuses[0].State.Terminated.StartedAt = timeAt(second) }
 }
 
 func lostPeer(second int) builders.PodOption {

@@ -1,9 +1,10 @@
-package recovery
+package recovery_test
 
 import (
 	"testing"
 
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
 func TestCauseInLogs(t *testing.T) {
@@ -56,14 +57,14 @@ func TestCauseInLogs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(tc.opts...)
 			in := w.input(3010)
-			d := Decide(in)
+			d := recovery.Decide(in)
 			for range tc.logs { // Each log can lead to another.
 				for _, f := range append(d.Suspects, d.LastFailure) {
 					if logError := podinfo.FindLogError(f, tc.logs[f.Pod], nil); logError != nil {
 						in.LogErrors = append(in.LogErrors, logError)
 					}
 				}
-				d = Decide(in)
+				d = recovery.Decide(in)
 			}
 
 			expect(t, "decision", tc.want, describe(w, d))

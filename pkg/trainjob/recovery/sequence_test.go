@@ -1,14 +1,10 @@
-package recovery
+package recovery_test
 
 import (
-	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
-	corev1 "k8s.io/api/core/v1"
-
-	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
 // step is a change at a time of the control plane, in seconds.
@@ -29,7 +25,7 @@ type sequence struct {
 func cleanedUp(name string, second int) step {
 	return step{second, func(w *world) {
 		pod(name, deletionConfirmed(second))(w)
-		seenAndRemoved(name)(w)
+		removed(name)(w)
 	}}
 }
 
@@ -145,24 +141,14 @@ func TestSequences(t *testing.T) {
 // replay applies the steps until the attempt ends, and describes the last decision. The controller sees every version of the
 // pods, but syncs only after the last step and after those whose bit is set in syncs.
 func replay(w *world, steps []step, syncs int) string {
-	var d trainjob.Decision
+	var d recovery.Decision
 	for i, s := range steps {
-		before := make([]*corev1.Pod, len(w.pods))
-		for j, pod := range w.pods {
-			before[j] = pod.DeepCopy()
-		}
-
 		s.change(w)
-		for _, pod := range w.pods {
-			if !slices.ContainsFunc(before, func(old *corev1.Pod) bool { return reflect.DeepEqual(old, pod) }) {
-				w.gone = append(w.gone, pod.DeepCopy())
-			}
-		}
 		if syncs&(1<<i) == 0 && i < len(steps)-1 {
 			continue
 		}
 
-		if d = w.decide(s.at); d.Action != trainjob.ActionNone {
+		if d = w.decide(s.at); d.Action != recovery.ActionNone {
 			break
 		}
 		recorded(s.at)(w)

@@ -1,4 +1,4 @@
-package recovery
+package recovery_test
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -30,7 +31,7 @@ func TestStall(t *testing.T) {
 		outage     = func(w *world) { w.server.AvailableSince = builders.Time(180) }
 		outages    = func(w *world) {
 			for _, start := range []int{50, 95, 150} {
-				w.server.Outages = append(w.server.Outages, Outage{Start: builders.Time(start), End: builders.Time(start + 10)})
+				w.server.Outages = append(w.server.Outages, recovery.Outage{Start: builders.Time(start), End: builders.Time(start + 10)})
 			}
 		}
 		reported = status(func(s *trainer.TrainJobStatus) {
@@ -49,7 +50,7 @@ func TestStall(t *testing.T) {
 		"no progress for less than half the deadline": {now: 154, opts: with(silent), requeue: 1},
 		"no progress without a deadline":              {now: 9999, opts: with(silent, noDeadline)},
 		"no progress before the pods are ready":       {now: 9999, opts: with(silent, neverReady)},
-		"no progress server":                          {now: 9999, opts: with(silent, func(w *world) { w.server = ProgressServerState{} })},
+		"no progress server":                          {now: 9999, opts: with(silent, func(w *world) { w.server = recovery.ProgressServerState{} })},
 		"the attempt started before a CA rotation":    {now: 9999, opts: with(silent, func(w *world) { w.server.CACreationTime = builders.Time(11) })},
 		"no progress for half the deadline": {
 			now: 155, opts: with(silent), stall: "NoProgress since 100", requeue: 30,

@@ -1,4 +1,4 @@
-package recovery
+package recovery_test
 
 import (
 	"slices"
@@ -10,7 +10,9 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -20,7 +22,7 @@ import (
 func (w *world) sync(now int, failure *trainjob.ReasonError) time.Duration {
 	in := w.input(now)
 	pods, requeueAfter := podinfo.Summarize(w.job, w.jobSet, in.Children, in.Now)
-	w.job.Status = *trainjob.Next(w.job, trainjob.Observed{JobSet: w.jobSet, Pods: pods, Decision: Decide(in), Failure: failure}, in.Now)
+	w.job.Status = *jobstatus.Next(w.job, jobstatus.Observed{JobSet: w.jobSet, Pods: pods, Decision: recovery.Decide(in), Failure: failure}, in.Now)
 
 	return requeueAfter
 }

@@ -36,8 +36,6 @@ type AttemptRecordApplyConfiguration struct {
 	Index *int32 `json:"index,omitempty"`
 	// node is the name of the Kubernetes node of the pod that caused the failure.
 	Node *string `json:"node,omitempty"`
-	// excusedError describes an exception or an out-of-memory kill that was not counted, because the root cause explains it.
-	ExcusedError *string `json:"excusedError,omitempty"`
 }
 
 // AttemptRecordApplyConfiguration constructs a declarative configuration of the AttemptRecord type for use with
@@ -131,13 +129,5 @@ func (b *AttemptRecordApplyConfiguration) WithIndex(value int32) *AttemptRecordA
 // If called multiple times, the Node field is set to the value of the last call.
 func (b *AttemptRecordApplyConfiguration) WithNode(value string) *AttemptRecordApplyConfiguration {
 	b.Node = &value
-	return b
-}
-
-// WithExcusedError sets the ExcusedError field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the ExcusedError field is set to the value of the last call.
-func (b *AttemptRecordApplyConfiguration) WithExcusedError(value string) *AttemptRecordApplyConfiguration {
-	b.ExcusedError = &value
 	return b
 }

@@ -7,12 +7,16 @@ package v1alpha1
 // AvoidedNodeApplyConfiguration represents a declarative configuration of the AvoidedNode type for use
 // with apply.
 //
-// AvoidedNode identifies a Kubernetes node that a TrainJob prefers not to use.
+// AvoidedNode identifies a Kubernetes node on which an attempt has failed.
 type AvoidedNodeApplyConfiguration struct {
 	// name is the name of the node.
 	Name *string `json:"name,omitempty"`
-	// reason is the CamelCase reason of the failure on the node, such as OOMKilled.
+	// reason is the CamelCase reason of the node's latest fault or, if it had none, of the latest failure on it.
 	Reason *string `json:"reason,omitempty"`
+	// faulty is true if the node has had a fault, such as a hardware error. Another fault excludes the node.
+	Faulty *bool `json:"faulty,omitempty"`
+	// excluded is true if the TrainJob's pods cannot use the node.
+	Excluded *bool `json:"excluded,omitempty"`
 }
 
 // AvoidedNodeApplyConfiguration constructs a declarative configuration of the AvoidedNode type for use with
@@ -34,5 +38,21 @@ func (b *AvoidedNodeApplyConfiguration) WithName(value string) *AvoidedNodeApply
 // If called multiple times, the Reason field is set to the value of the last call.
 func (b *AvoidedNodeApplyConfiguration) WithReason(value string) *AvoidedNodeApplyConfiguration {
 	b.Reason = &value
+	return b
+}
+
+// WithFaulty sets the Faulty field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Faulty field is set to the value of the last call.
+func (b *AvoidedNodeApplyConfiguration) WithFaulty(value bool) *AvoidedNodeApplyConfiguration {
+	b.Faulty = &value
+	return b
+}
+
+// WithExcluded sets the Excluded field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Excluded field is set to the value of the last call.
+func (b *AvoidedNodeApplyConfiguration) WithExcluded(value bool) *AvoidedNodeApplyConfiguration {
+	b.Excluded = &value
 	return b
 }

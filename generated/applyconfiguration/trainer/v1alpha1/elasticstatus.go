@@ -4,10 +4,6 @@
 
 package v1alpha1
 
-import (
-	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-)
-
 // ElasticStatusApplyConfiguration represents a declarative configuration of the ElasticStatus type for use
 // with apply.
 //
@@ -19,8 +15,6 @@ type ElasticStatusApplyConfiguration struct {
 	MaxNodes *int32 `json:"maxNodes,omitempty"`
 	// selector is the label selector of the training pods, in string form, for the scale subresource.
 	Selector *string `json:"selector,omitempty"`
-	// lastScaleDownTime is when status.resources.numNodes last decreased.
-	LastScaleDownTime *v1.Time `json:"lastScaleDownTime,omitempty"`
 	// message explains why status.resources.numNodes differs from spec.trainer.numNodes. It is empty if they match, or
 	// while scaling is in progress.
 	Message *string `json:"message,omitempty"`
@@ -53,14 +47,6 @@ func (b *ElasticStatusApplyConfiguration) WithMaxNodes(value int32) *ElasticStat
 // If called multiple times, the Selector field is set to the value of the last call.
 func (b *ElasticStatusApplyConfiguration) WithSelector(value string) *ElasticStatusApplyConfiguration {
 	b.Selector = &value
-	return b
-}
-
-// WithLastScaleDownTime sets the LastScaleDownTime field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the LastScaleDownTime field is set to the value of the last call.
-func (b *ElasticStatusApplyConfiguration) WithLastScaleDownTime(value v1.Time) *ElasticStatusApplyConfiguration {
-	b.LastScaleDownTime = &value
 	return b
 }
 

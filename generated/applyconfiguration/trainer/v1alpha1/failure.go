@@ -14,7 +14,7 @@ import (
 //
 // Failure describes what caused an attempt to fail.
 type FailureApplyConfiguration struct {
-	// category classifies the failure. Error and Stall count toward backoffLimit.
+	// category classifies the failure.
 	Category *trainerv1alpha1.FailureCategory `json:"category,omitempty"`
 	// reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
 	// OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
@@ -45,8 +45,6 @@ type FailureApplyConfiguration struct {
 	Attempt *int32 `json:"attempt,omitempty"`
 	// time is when the failure occurred.
 	Time *v1.Time `json:"time,omitempty"`
-	// exitTime is when the container exited, if that was later than the failure.
-	ExitTime *v1.Time `json:"exitTime,omitempty"`
 	// stallStartTime is when training stopped making progress, for a hang that the worker hook reported.
 	StallStartTime *v1.Time `json:"stallStartTime,omitempty"`
 }
@@ -158,14 +156,6 @@ func (b *FailureApplyConfiguration) WithAttempt(value int32) *FailureApplyConfig
 // If called multiple times, the Time field is set to the value of the last call.
 func (b *FailureApplyConfiguration) WithTime(value v1.Time) *FailureApplyConfiguration {
 	b.Time = &value
-	return b
-}
-
-// WithExitTime sets the ExitTime field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the ExitTime field is set to the value of the last call.
-func (b *FailureApplyConfiguration) WithExitTime(value v1.Time) *FailureApplyConfiguration {
-	b.ExitTime = &value
 	return b
 }
 

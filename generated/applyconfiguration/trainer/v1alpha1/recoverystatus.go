@@ -17,30 +17,19 @@ type RecoveryStatusApplyConfiguration struct {
 	CountedFailures *int32 `json:"countedFailures,omitempty"`
 	// nextAttemptTime is the earliest time at which the next attempt starts. It is set only between attempts.
 	NextAttemptTime *v1.Time `json:"nextAttemptTime,omitempty"`
-	// avoidedNodes lists the last three Kubernetes nodes on which an attempt failed, oldest first. The TrainJob's pods
-	// prefer other nodes.
-	AvoidedNodes []AvoidedNodeApplyConfiguration `json:"avoidedNodes,omitempty"`
-	// faultyNodes lists the names of the Kubernetes nodes that have had one node fault. A second fault excludes the node.
-	FaultyNodes []string `json:"faultyNodes,omitempty"`
-	// excludedNodes lists the Kubernetes nodes that the TrainJob's pods cannot use because of a node fault, oldest first.
-	ExcludedNodes []ExcludedNodeApplyConfiguration `json:"excludedNodes,omitempty"`
+	// nodes lists the Kubernetes nodes on which attempts have failed, oldest first. The TrainJob's pods cannot use the excluded
+	// nodes, and prefer not to use the last three of the others.
+	Nodes []AvoidedNodeApplyConfiguration `json:"nodes,omitempty"`
 	// shortAttempts is the number of attempts that have failed since an attempt last ran for ten minutes, excluding
 	// disruptions after the first minute. It determines the backoff.
 	ShortAttempts *int32 `json:"shortAttempts,omitempty"`
-	// nodeFaults is the number of attempts that have failed with a node fault since an attempt last ran for ten minutes.
-	// After 16, node faults count toward backoffLimit.
-	NodeFaults *int32 `json:"nodeFaults,omitempty"`
-	// suspectedDisruptions is the number of attempts that have failed with a suspected disruption. After 16, they count
-	// toward backoffLimit.
-	SuspectedDisruptions *int32 `json:"suspectedDisruptions,omitempty"`
+	// excusedAttempts is the number of recent attempts that were not counted because of a deleted pod, a node fault or a
+	// suspected disruption. After 16, such attempts count toward backoffLimit.
+	ExcusedAttempts *int32 `json:"excusedAttempts,omitempty"`
 	// preflightRescheduled is true if a preflight check has caused a restart since the training pods were last ready.
 	PreflightRescheduled *bool `json:"preflightRescheduled,omitempty"`
-	// podReplacedTime is when a Job last replaced a failed pod with a pod that became ready, or because of a resume.
-	// Failures before this time are not considered the cause of later failures.
-	PodReplacedTime *v1.Time `json:"podReplacedTime,omitempty"`
-	// otherFailures holds the failures of the current attempt, besides lastFailure, that can still affect how it ends.
-	// Their pods may no longer exist.
-	OtherFailures []FailureApplyConfiguration `json:"otherFailures,omitempty"`
+	// facts holds what has happened to the pods of the current attempt.
+	Facts *AttemptFactsApplyConfiguration `json:"facts,omitempty"`
 }
 
 // RecoveryStatusApplyConfiguration constructs a declarative configuration of the RecoveryStatus type for use with
@@ -65,38 +54,15 @@ func (b *RecoveryStatusApplyConfiguration) WithNextAttemptTime(value v1.Time) *R
 	return b
 }
 
-// WithAvoidedNodes adds the given value to the AvoidedNodes field in the declarative configuration
+// WithNodes adds the given value to the Nodes field in the declarative configuration
 // and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the AvoidedNodes field.
-func (b *RecoveryStatusApplyConfiguration) WithAvoidedNodes(values ...*AvoidedNodeApplyConfiguration) *RecoveryStatusApplyConfiguration {
+// If called multiple times, values provided by each call will be appended to the Nodes field.
+func (b *RecoveryStatusApplyConfiguration) WithNodes(values ...*AvoidedNodeApplyConfiguration) *RecoveryStatusApplyConfiguration {
 	for i := range values {
 		if values[i] == nil {
-			panic("nil value passed to WithAvoidedNodes")
+			panic("nil value passed to WithNodes")
 		}
-		b.AvoidedNodes = append(b.AvoidedNodes, *values[i])
-	}
-	return b
-}
-
-// WithFaultyNodes adds the given value to the FaultyNodes field in the declarative configuration
-// and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the FaultyNodes field.
-func (b *RecoveryStatusApplyConfiguration) WithFaultyNodes(values ...string) *RecoveryStatusApplyConfiguration {
-	for i := range values {
-		b.FaultyNodes = append(b.FaultyNodes, values[i])
-	}
-	return b
-}
-
-// WithExcludedNodes adds the given value to the ExcludedNodes field in the declarative configuration
-// and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the ExcludedNodes field.
-func (b *RecoveryStatusApplyConfiguration) WithExcludedNodes(values ...*ExcludedNodeApplyConfiguration) *RecoveryStatusApplyConfiguration {
-	for i := range values {
-		if values[i] == nil {
-			panic("nil value passed to WithExcludedNodes")
-		}
-		b.ExcludedNodes = append(b.ExcludedNodes, *values[i])
+		b.Nodes = append(b.Nodes, *values[i])
 	}
 	return b
 }
@@ -109,19 +75,11 @@ func (b *RecoveryStatusApplyConfiguration) WithShortAttempts(value int32) *Recov
 	return b
 }
 
-// WithNodeFaults sets the NodeFaults field in the declarative configuration to the given value
+// WithExcusedAttempts sets the ExcusedAttempts field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the NodeFaults field is set to the value of the last call.
-func (b *RecoveryStatusApplyConfiguration) WithNodeFaults(value int32) *RecoveryStatusApplyConfiguration {
-	b.NodeFaults = &value
-	return b
-}
-
-// WithSuspectedDisruptions sets the SuspectedDisruptions field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the SuspectedDisruptions field is set to the value of the last call.
-func (b *RecoveryStatusApplyConfiguration) WithSuspectedDisruptions(value int32) *RecoveryStatusApplyConfiguration {
-	b.SuspectedDisruptions = &value
+// If called multiple times, the ExcusedAttempts field is set to the value of the last call.
+func (b *RecoveryStatusApplyConfiguration) WithExcusedAttempts(value int32) *RecoveryStatusApplyConfiguration {
+	b.ExcusedAttempts = &value
 	return b
 }
 
@@ -133,23 +91,10 @@ func (b *RecoveryStatusApplyConfiguration) WithPreflightRescheduled(value bool) 
 	return b
 }
 
-// WithPodReplacedTime sets the PodReplacedTime field in the declarative configuration to the given value
+// WithFacts sets the Facts field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the PodReplacedTime field is set to the value of the last call.
-func (b *RecoveryStatusApplyConfiguration) WithPodReplacedTime(value v1.Time) *RecoveryStatusApplyConfiguration {
-	b.PodReplacedTime = &value
-	return b
-}
-
-// WithOtherFailures adds the given value to the OtherFailures field in the declarative configuration
-// and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the OtherFailures field.
-func (b *RecoveryStatusApplyConfiguration) WithOtherFailures(values ...*FailureApplyConfiguration) *RecoveryStatusApplyConfiguration {
-	for i := range values {
-		if values[i] == nil {
-			panic("nil value passed to WithOtherFailures")
-		}
-		b.OtherFailures = append(b.OtherFailures, *values[i])
-	}
+// If called multiple times, the Facts field is set to the value of the last call.
+func (b *RecoveryStatusApplyConfiguration) WithFacts(value *AttemptFactsApplyConfiguration) *RecoveryStatusApplyConfiguration {
+	b.Facts = value
 	return b
 }

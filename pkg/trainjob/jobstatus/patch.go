@@ -1,4 +1,4 @@
-package trainjob
+package jobstatus
 
 import (
 	"encoding/json"

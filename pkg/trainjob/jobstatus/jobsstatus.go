@@ -1,4 +1,4 @@
-package trainjob
+package jobstatus
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // jobsStatus mirrors the JobSet's replicatedJobsStatus. After the JobSet is deleted, a replicated job is reported as active
@@ -22,7 +23,7 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 			if observed.Pods.Active.Has(s.Name) {
 				remaining.Active = max(s.Active, 1)
 			}
-			if mustKeepQuota(job, &job.Status) && !IsFinished(job) {
+			if mustKeepQuota(job, &job.Status) && !trainjob.IsFinished(job) {
 				remaining.Succeeded = s.Succeeded // Only an omitted job is reported as succeeded, and Kueue rejects a decrease.
 			}
 			next = append(next, remaining)
@@ -60,11 +61,11 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 // isAheadOfJobSet reports whether the status has recorded the end of a JobSet that is still cached as active. A TrainJob can
 // finish on the basis of a live read. Only at its deadline does it finish while Jobs can still start.
 func isAheadOfJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
-	if !IsFinished(job) || FailedWithReason(job, trainer.ReasonDeadlineExceeded) {
+	if !trainjob.IsFinished(job) || trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) {
 		return false
 	}
 
-	if !JobSetActive(js) || len(job.Status.JobsStatus) == 0 || HasActiveJobs(&job.Status) {
+	if !trainjob.JobSetActive(js) || len(job.Status.JobsStatus) == 0 || HasActiveJobs(&job.Status) {
 		return false
 	}
 
@@ -86,7 +87,7 @@ func omittedJobs(js *jobset.JobSet) []string {
 
 // mustKeepQuota reports whether a TrainJob may need the Kueue quota of its succeeded Jobs again after a restart.
 func mustKeepQuota(job *trainer.TrainJob, status *trainer.TrainJobStatus) bool {
-	return IsQueued(job) && status.Lifecycle != nil && status.Lifecycle.BackoffLimit != nil
+	return trainjob.IsQueued(job) && status.Lifecycle != nil && status.Lifecycle.BackoffLimit != nil
 }
 
 // reportSucceededJobsAsReady hides succeeded Jobs from Kueue, which would release their quota and cannot take it back.

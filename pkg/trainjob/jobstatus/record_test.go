@@ -1,4 +1,4 @@
-package trainjob
+package jobstatus
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -18,7 +20,7 @@ func restartAfter(attempt int32, category trainer.FailureCategory) Observed {
 
 	return Observed{
 		JobSet:   &jobset.JobSet{ObjectMeta: metav1.ObjectMeta{Labels: labels, CreationTimestamp: *timeAt(1)}},
-		Decision: Decision{Action: ActionRestart, LastFailure: cause, Counted: !IsDisruption(category)},
+		Decision: recovery.Decision{Action: recovery.ActionRestart, LastFailure: cause, Counted: !trainjob.IsDisruption(category)},
 	}
 }
 
@@ -27,22 +29,20 @@ func TestAttemptRecord(t *testing.T) {
 	job.Status.Training = &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(5)}
 	observed := restartAfter(1, trainer.CategoryDisruption)
 	observed.Decision.LastFailure.Reason = trainer.FailureEvicted
-	observed.Decision.ExcusedError = &trainer.Failure{Message: "KeyError: 1", Rank: new(int32(3)), ExitCode: new(int32(1))}
 
 	expectEqual(t, "attempts", []trainer.AttemptRecord{{
-		Attempt:      1,
-		StartTime:    *timeAt(1),
-		ReadyTime:    timeAt(5),
-		EndTime:      *timeAt(60),
-		Category:     trainer.CategoryDisruption,
-		Reason:       trainer.FailureEvicted,
-		Message:      "Pod 1 was evicted from node n",
-		Index:        new(int32(1)),
-		Node:         "n",
-		ExcusedError: "KeyError: 1 (rank 3)",
+		Attempt:   1,
+		StartTime: *timeAt(1),
+		ReadyTime: timeAt(5),
+		EndTime:   *timeAt(60),
+		Category:  trainer.CategoryDisruption,
+		Reason:    trainer.FailureEvicted,
+		Message:   "Pod 1 was evicted from node n",
+		Index:     new(int32(1)),
+		Node:      "n",
 	}}, Next(job, observed, builders.Time(60)).Attempts)
 
-	observed.Decision.Action = ActionNone
+	observed.Decision.Action = recovery.ActionNone
 	expectEqual(t, "attempts before the end", nil, Next(job, observed, builders.Time(60)).Attempts)
 }
 
@@ -106,11 +106,11 @@ func TestTimeLost(t *testing.T) {
 			for _, s := range append([]step{{at: 0, change: pending}}, tc.steps...) {
 				next := job.Status.DeepCopy()
 				s.change(next)
-				next.TimeSpent = NextTimeSpent(job, next, builders.Time(s.at))
+				next.TimeSpent = nextTimeSpent(job, next, builders.Time(s.at))
 				job.Status = *next
 			}
 
-			got := TimeSpent(&job.Status, builders.Time(120))
+			got := trainjob.TimeSpent(&job.Status, builders.Time(120))
 			expectEqual(t, "seconds", tc.want, [4]int64{got.PendingSeconds, got.RunningSeconds, got.StalledSeconds, got.RestartingSeconds})
 		})
 	}

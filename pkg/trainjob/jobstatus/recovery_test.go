@@ -1,4 +1,4 @@
-package trainjob
+package jobstatus
 
 import (
 	"strings"
@@ -9,6 +9,8 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/test/util/builders"
 )
@@ -29,18 +31,18 @@ func TestNextRecovery(t *testing.T) {
 		completed      = copyJobSet(makeJobSet(builders.SucceededStatus("train")),
 			builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
 		failed       = copyJobSet(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
-		allReady     = PodSummary{Ready: map[string]int32{"train": 4}}
-		crashed      = Decision{LastFailure: crash}
+		allReady     = trainjob.PodSummary{Ready: map[string]int32{"train": 4}}
+		crashed      = recovery.Decision{LastFailure: crash}
 		hang         = &trainer.Failure{Reason: "NoProgress", Message: "no reports", Attempt: 1, Time: *timeAt(20)}
 		first        = &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(10)}
 		stall        = &trainer.Stall{Reason: trainer.StallNoProgress, Message: "Training is stalled", Since: *timeAt(20)}
 		firstStalled = &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(10), Stall: stall}
-		isStalled    = Decision{Stall: stall}
+		isStalled    = recovery.Decision{Stall: stall}
 		training     = trainer.TrainJobStatus{State: trainer.TrainJobRunning, Training: first}
 		stalled      = trainer.TrainJobStatus{State: trainer.TrainJobPending, Training: firstStalled}
 		stopped      = trainer.TrainJobStatus{State: trainer.TrainJobPending, Training: firstStalled, LastFailure: hang}
-		warning      = Decision{Warning: &trainer.Blocker{Reason: "SidecarRunning", Message: "Beware."}}
-		restart      = Decision{Action: ActionRestart, LastFailure: crash, Recovery: &trainer.RecoveryStatus{CountedFailures: 1, NextAttemptTime: timeAt(900)}}
+		warning      = recovery.Decision{Warning: &trainer.Blocker{Reason: "SidecarRunning", Message: "Beware."}}
+		restart      = recovery.Decision{Action: recovery.ActionRestart, LastFailure: crash, Recovery: &trainer.RecoveryStatus{CountedFailures: 1, NextAttemptTime: timeAt(900)}}
 	)
 	const pending, running = "Pending/WaitingForPods", "Running/PodsReady"
 	for name, tc := range map[string]struct {
@@ -56,14 +58,14 @@ func TestNextRecovery(t *testing.T) {
 			want:     running, attempt: &trainer.TrainingStatus{Attempt: 3, ReadyTime: *timeAt(100)},
 		},
 		"an attempt does not start before its Jobs": {
-			observed: Observed{JobSet: ready, Pods: PodSummary{Ready: allReady.Ready, Start: builders.Time(103)}},
+			observed: Observed{JobSet: ready, Pods: trainjob.PodSummary{Ready: allReady.Ready, Start: builders.Time(103)}},
 			want:     running, attempt: &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(103)},
 		},
 		"an outdated JobSet status does not start an attempt": {observed: Observed{JobSet: ready}, want: running},
 		"an initializer does not start an attempt": {
 			observed: Observed{
 				JobSet: makeJobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train")),
-				Pods:   PodSummary{Ready: map[string]int32{"init": 4}},
+				Pods:   trainjob.PodSummary{Ready: map[string]int32{"init": 4}},
 			},
 			want: running,
 		},
@@ -82,7 +84,7 @@ func TestNextRecovery(t *testing.T) {
 		"a deleted JobSet ends the attempt":   {status: stopped, want: pending},
 		"a resumed Job ends the attempt": {
 			status:   stopped,
-			observed: Observed{JobSet: waiting, Pods: PodSummary{Start: builders.Time(11)}},
+			observed: Observed{JobSet: waiting, Pods: trainjob.PodSummary{Start: builders.Time(11)}},
 			want:     pending,
 		},
 		"a completed trainer job ends the attempt": {
@@ -116,7 +118,7 @@ func TestNextRecovery(t *testing.T) {
 			status: training, observed: Observed{JobSet: waiting, Decision: warning}, want: "Pending/SidecarRunning", message: "Beware.", attempt: first,
 		},
 		"a pod with an exited container is ready": {
-			observed: Observed{JobSet: waiting, Pods: PodSummary{Ready: allReady.Ready, PartiallyExited: sets.New("train")}},
+			observed: Observed{JobSet: waiting, Pods: trainjob.PodSummary{Ready: allReady.Ready, PartiallyExited: sets.New("train")}},
 			want:     running, attempt: &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(100)},
 		},
 		"the controller restarts a failed JobSet": {
@@ -149,18 +151,18 @@ func TestNextRecovery(t *testing.T) {
 // Clients of Kubeflow Trainer read the reason of the condition.
 func TestFailedConditionKeepsJobSetReason(t *testing.T) {
 	failed := copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetFailed, "ReachedMaxRestarts", ""))
-	next := Next(newJob(), Observed{JobSet: failed, Decision: Decision{LastFailure: crash}}, builders.Time(100))
+	next := Next(newJob(), Observed{JobSet: failed, Decision: recovery.Decision{LastFailure: crash}}, builders.Time(100))
 	expectEqual(t, "reason", crash.Reason, next.Reason)
 	expectEqual(t, "reason of the condition", "ReachedMaxRestarts", next.Conditions[0].Reason)
 
-	next = Next(newJob(), Observed{JobSet: makeJobSet(), Decision: Decision{LastFailure: crash}, Failure: errDeadline}, builders.Time(100))
+	next = Next(newJob(), Observed{JobSet: makeJobSet(), Decision: recovery.Decision{LastFailure: crash}, Failure: errDeadline}, builders.Time(100))
 	expectEqual(t, "reason after the deadline", errDeadline.Reason, next.Reason)
 }
 
 func TestPodCacheIsStale(t *testing.T) {
 	ready, failed := makeJobSet(builders.ReadyStatus("train")), copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
-	active := PodSummary{Active: sets.New("train")}
-	crashed := Decision{LastFailure: crash}
+	active := trainjob.PodSummary{Active: sets.New("train")}
+	crashed := recovery.Decision{LastFailure: crash}
 	completed := copyJobSet(makeJobSet(builders.SucceededStatus("train")), builders.MarkFinished(jobset.JobSetCompleted, "Done", ""))
 	for name, tc := range map[string]struct {
 		observed Observed
@@ -170,7 +172,7 @@ func TestPodCacheIsStale(t *testing.T) {
 		"a restart is reported immediately":   {observed: Observed{JobSet: copyJobSet(ready, withRestarts(1)), Pods: active}},
 		"the pods are starting":               {observed: Observed{JobSet: makeJobSet(builders.ActiveStatus("train")), Pods: active}},
 		"the pods are ready": {
-			observed: Observed{JobSet: ready, Pods: PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}},
+			observed: Observed{JobSet: ready, Pods: trainjob.PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}},
 		},
 		"JobSet failed, cached pods active":      {observed: Observed{JobSet: failed, Pods: active}, want: true},
 		"cause is from an earlier attempt":       {observed: Observed{JobSet: copyJobSet(failed, withRestarts(1)), Pods: active, Decision: crashed}, want: true},
@@ -181,27 +183,6 @@ func TestPodCacheIsStale(t *testing.T) {
 	} {
 		expectEqual(t, name, tc.want, PodCacheIsStale(newJob(), Next(newJob(), tc.observed, builders.Time(2)), tc.observed))
 	}
-}
-
-func TestProgressDeadline(t *testing.T) {
-	own := newJob()
-	own.Spec.ProgressDeadlineSeconds = new(int32(60))
-	policy := &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(900))}
-	expectEqual(t, "no deadline", 0, ProgressDeadline(newJob()))
-	expectEqual(t, "the runtime's deadline", 15*time.Minute, ProgressDeadline(WithRunPolicy(newJob(), policy)))
-	expectEqual(t, "the TrainJob's deadline", time.Minute, ProgressDeadline(WithRunPolicy(own, policy)))
-}
-
-func TestBackoffLimit(t *testing.T) {
-	limit := func(spec, recorded *int32) *int32 {
-		job := newJob()
-		job.Spec.BackoffLimit, job.Status.Lifecycle = spec, &trainer.LifecycleLimits{BackoffLimit: recorded}
-		return Limits(job).BackoffLimit
-	}
-	three, five := new(int32(3)), new(int32(5))
-	expectEqual(t, "changed limit", five, limit(five, three))
-	expectEqual(t, "omitted limit", three, limit(nil, three))
-	expectEqual(t, "limit added later", nil, limit(five, nil))
 }
 
 func TestTimeSpent(t *testing.T) {
@@ -231,7 +212,7 @@ func TestTimeSpent(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tc.status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)}
-			expectEqual(t, "timeSpent", &tc.want, TimeSpent(&tc.status, builders.Time(tc.now)))
+			expectEqual(t, "timeSpent", &tc.want, trainjob.TimeSpent(&tc.status, builders.Time(tc.now)))
 			expectEqual(t, "argument", &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)}, tc.status.TimeSpent)
 		})
 	}
@@ -247,7 +228,7 @@ func TestTimeSpent(t *testing.T) {
 		setStall := func(stall *trainer.Stall, second int) {
 			next := job.Status
 			next.Training = &trainer.TrainingStatus{Stall: stall}
-			next.TimeSpent = NextTimeSpent(job, &next, now(second))
+			next.TimeSpent = nextTimeSpent(job, &next, now(second))
 			job.Status = next
 		}
 		setStall(&trainer.Stall{Since: *timeAt(100)}, 130)
@@ -260,11 +241,11 @@ func TestTimeSpent(t *testing.T) {
 			RunningSeconds:   130,
 			StalledSeconds:   40,
 			LastUpdateTime:   *timeAt(200),
-		}, TimeSpent(&job.Status, now(1000)))
+		}, trainjob.TimeSpent(&job.Status, now(1000)))
 	})
 
 	t.Run("is not set for an external runtime", func(t *testing.T) {
 		next := Next(newJob(builders.ExternalRuntime("example.com", "Slurm", "big")), Observed{}, builders.Time(5))
-		expectEqual(t, "timeSpent", nil, TimeSpent(next, builders.Time(10)))
+		expectEqual(t, "timeSpent", nil, trainjob.TimeSpent(next, builders.Time(10)))
 	})
 }

@@ -1,17 +1,19 @@
-package trainjob
+package jobstatus
 
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
@@ -24,13 +26,13 @@ type Observed struct {
 	// JobSet is the JobSet that the TrainJob controls, or nil.
 	JobSet *jobset.JobSet
 	// Pods summarizes the JobSet's pods.
-	Pods PodSummary
+	Pods trainjob.PodSummary
 	// Decision is the evaluation of the current attempt.
-	Decision Decision
+	Decision recovery.Decision
 	// Error is the error that keeps the controller from creating or updating the TrainJob's objects, or nil.
-	Error *ReasonError
+	Error *trainjob.ReasonError
 	// Failure marks the TrainJob as Failed, unless the JobSet or the Decision finishes it first.
-	Failure *ReasonError
+	Failure *trainjob.ReasonError
 	// Snapshot is the new status.runtimeSnapshot. If nil, the field is unchanged.
 	Snapshot *trainer.RuntimeSnapshotReference
 	// RunPolicy provides default limits when the first snapshot is recorded.
@@ -47,41 +49,21 @@ type Observed struct {
 	Elastic *trainer.ElasticStatus
 }
 
-// PodSummary holds the pod information needed to compute a TrainJob's status.
-type PodSummary struct {
-	// Ready counts the current attempt's ready pods by replicated job.
-	Ready map[string]int32
-	// Succeeded counts the current attempt's pods whose main container has succeeded, by replicated job.
-	Succeeded map[string]int32
-	// Active contains the replicated jobs that have a pod from any attempt that has neither terminated nor been lost.
-	Active sets.Set[string]
-	// PartiallyExited contains the replicated jobs that have a ready pod in which a container has exited with code 0.
-	PartiallyExited sets.Set[string]
-	// Interrupted contains the replicated jobs that have a pod that exited with code 0 because the kubelet stopped it.
-	Interrupted sets.Set[string]
-	// BlockedBy describes what prevents the pods from starting, or nil.
-	BlockedBy *trainer.Blocker
-	// Preflight is the most severe result of the latest preflight run. If nil, the field is unchanged.
-	Preflight *trainer.PreflightStatus
-	// Start is when the training Jobs were last created or resumed. Any pod created before this time has been replaced.
-	Start time.Time
-}
-
 // Next returns the status that the TrainJob should have at the given time. If the TrainJob has finished, only
 // jobsStatus is updated. If another controller marked it as finished, the status is returned unchanged.
 func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.TrainJobStatus {
 	next := job.Status.DeepCopy()
-	if HasForeignStatus(job) && IsFinished(job) {
+	if trainjob.HasForeignStatus(job) && trainjob.IsFinished(job) {
 		return next
 	}
 
-	if UsesExternalRuntime(job) {
+	if trainjob.UsesExternalRuntime(job) {
 		observed.JobSet = nil // Any JobSet, and jobsStatus, belong to the runtime's controller.
 	} else if !isAheadOfJobSet(job, observed.JobSet) {
 		next.JobsStatus = jobsStatus(job, observed)
 	}
 
-	if terminal := terminalCondition(job); terminal != nil {
+	if terminal := trainjob.TerminalCondition(job); terminal != nil {
 		if next.State != trainer.TrainJobState(terminal.Type) {
 			// Another client has modified or cleared status.state.
 			next.State = trainer.TrainJobState(terminal.Type)
@@ -93,7 +75,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 
 	timestamp := metav1.NewTime(now).Rfc3339Copy()
 	recordObservations(next, job, observed, timestamp)
-	if IsDelegated(job) && observed.Failure == nil {
+	if trainjob.IsDelegated(job) && observed.Failure == nil {
 		return next
 	}
 
@@ -103,7 +85,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	state, reason, message := terminalState(observed, next)
 	if state == "" {
 		state, reason, message = unfinishedState(job, observed, next, now)
-		next.ResumeTime = resumeTime(job, timestamp)
+		next.ResumeTime = trainjob.NextResumeTime(job, timestamp)
 	} else {
 		next.CompletionTime = &timestamp
 	}
@@ -129,7 +111,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	}
 
 	settleRecovery(next, observed.JobSet, timestamp)
-	next.TimeSpent = NextTimeSpent(job, next, now)
+	next.TimeSpent = nextTimeSpent(job, next, now)
 	if next.CompletionTime == nil && mustKeepQuota(job, next) {
 		reportSucceededJobsAsReady(next, observed.JobSet)
 	}
@@ -139,8 +121,8 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 
 // recordObservations updates the fields that do not depend on the state.
 func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, observed Observed, now metav1.Time) {
-	next.Lifecycle = new(Limits(WithRunPolicy(job, observed.RunPolicy)))
-	next.Lifecycle.ActiveDeadlineFrom = deadlineFrom(job, observed.DeadlineFrom)
+	next.Lifecycle = new(trainjob.Limits(trainjob.WithRunPolicy(job, observed.RunPolicy)))
+	next.Lifecycle.ActiveDeadlineFrom = trainjob.DeadlineFrom(job, observed.DeadlineFrom)
 	next.RuntimeSnapshot = cmp.Or(observed.Snapshot, next.RuntimeSnapshot)
 	next.Resources.NumNodes = cmp.Or(observed.Nodes, next.Resources.NumNodes)
 	next.Resources.GPUsPerNode = ptr.Deref(observed.GPUsPerNode, next.Resources.GPUsPerNode)
@@ -171,11 +153,11 @@ func startTime(job *trainer.TrainJob, js *jobset.JobSet, now metav1.Time) *metav
 // hasStarted reports whether the JobSet is unsuspended or, for an external runtime, whether its
 // controller may run the TrainJob.
 func hasStarted(job *trainer.TrainJob, observed Observed) bool {
-	if UsesExternalRuntime(job) {
-		mayRun := observed.Failure == nil && observed.Error == nil && !IsSuspended(job)
-		return IsDelegated(job) || mayRun
+	if trainjob.UsesExternalRuntime(job) {
+		mayRun := observed.Failure == nil && observed.Error == nil && !trainjob.IsSuspended(job)
+		return trainjob.IsDelegated(job) || mayRun
 	}
-	return observed.JobSet != nil && !JobSetSuspended(observed.JobSet)
+	return observed.JobSet != nil && !trainjob.JobSetSuspended(observed.JobSet)
 }
 
 // terminalState returns Complete or Failed if the TrainJob finishes in this sync, and "" otherwise. The first matching
@@ -183,26 +165,26 @@ func hasStarted(job *trainer.TrainJob, observed Observed) bool {
 func terminalState(observed Observed, next *trainer.TrainJobStatus) (_ trainer.TrainJobState, reason, message string) {
 	js := observed.JobSet
 	decision := observed.Decision
-	end := JobSetFinishedCondition(js)
-	if decision.Action == ActionRestart || decision.Deferred || AttemptEnded(next, js) {
+	end := trainjob.JobSetFinishedCondition(js)
+	if decision.Action == recovery.ActionRestart || decision.Deferred || trainjob.AttemptEnded(next, js) {
 		end = nil // The result of this JobSet is not the result of the TrainJob.
 	}
 
 	switch {
-	case decision.Action == ActionComplete:
+	case decision.Action == recovery.ActionComplete:
 		return trainer.TrainJobComplete, decision.Reason, decision.Message
-	case decision.Action == ActionFail:
+	case decision.Action == recovery.ActionFail:
 		return trainer.TrainJobFailed, decision.Reason, decision.Message
-	case end != nil && JobSetCompleted(js):
+	case end != nil && trainjob.JobSetCompleted(js):
 		return trainer.TrainJobComplete, end.Reason, textutil.JoinSentences(end.Message, blockerMessage(decision.Warning))
 	case end != nil:
-		cause := CurrentFailure(next, js)
-		if IsPreflightResult(cause) {
-			return trainer.TrainJobFailed, cause.Reason, FailureMessage(cause, end.Message)
+		cause := trainjob.CurrentFailure(next, js)
+		if trainjob.IsPreflightResult(cause) {
+			return trainer.TrainJobFailed, cause.Reason, trainjob.FailureMessage(cause, end.Message)
 		}
-		return trainer.TrainJobFailed, end.Reason, FailureMessage(cause, end.Message)
+		return trainer.TrainJobFailed, end.Reason, trainjob.FailureMessage(cause, end.Message)
 	case observed.Failure != nil && decision.Succeeded:
-		return trainer.TrainJobComplete, ReasonAllJobsCompleted, "The required Jobs succeeded. The remaining pods are still terminating"
+		return trainer.TrainJobComplete, trainjob.ReasonAllJobsCompleted, "The required Jobs succeeded. The remaining pods are still terminating"
 	case observed.Failure != nil:
 		return trainer.TrainJobFailed, observed.Failure.Reason, observed.Failure.Message
 	}
@@ -214,25 +196,25 @@ func terminalState(observed Observed, next *trainer.TrainJobStatus) (_ trainer.T
 func unfinishedState(
 	job *trainer.TrainJob, observed Observed, next *trainer.TrainJobStatus, now time.Time,
 ) (_ trainer.TrainJobState, reason, message string) {
-	if IsSuspended(job) {
+	if trainjob.IsSuspended(job) {
 		return trainer.TrainJobSuspended, trainer.ReasonSuspended, suspendedMessage(job, observed)
 	}
 
-	ended := AttemptEnded(next, observed.JobSet)
+	ended := trainjob.AttemptEnded(next, observed.JobSet)
 	if message, running := runningMessage(observed, next); running && !ended {
 		return trainer.TrainJobRunning, trainer.ReasonPodsReady, textutil.JoinSentences(message, blockerMessage(runningBlocker(observed, next)))
 	}
 
-	awaitingNextJobSet := observed.JobSet == nil && NextAttemptTime(next) != nil
+	awaitingNextJobSet := observed.JobSet == nil && trainjob.NextAttemptTime(next) != nil
 	switch {
 	case observed.Error != nil:
 		return trainer.TrainJobPending, observed.Error.Reason, observed.Error.Message
 	case ended, awaitingNextJobSet:
 		return trainer.TrainJobPending, trainer.ReasonRestarting, restartingMessage(observed, next, now)
-	case UsesExternalRuntime(job):
+	case trainjob.UsesExternalRuntime(job):
 		return trainer.TrainJobPending, trainer.ReasonExternalRuntime,
 			fmt.Sprintf("Waiting for the external controller for %s to update the status. If this persists, check that the controller is running.",
-				RuntimeKind(job))
+				trainjob.RuntimeKind(job))
 	}
 
 	return trainer.TrainJobPending, trainer.ReasonWaitingForPods, waitingMessage(observed, next)
@@ -243,7 +225,7 @@ func specificReason(observed Observed, next *trainer.TrainJobStatus) string {
 	switch next.State {
 	case trainer.TrainJobFailed:
 		failedByError := observed.Failure != nil && observed.Failure.Reason == next.Reason
-		if cause := CurrentFailure(next, observed.JobSet); cause != nil && !failedByError {
+		if cause := trainjob.CurrentFailure(next, observed.JobSet); cause != nil && !failedByError {
 			return cause.Reason
 		}
 	case trainer.TrainJobPending, trainer.TrainJobRunning:
@@ -280,7 +262,7 @@ func blockerMessage(blocker *trainer.Blocker) string {
 // replicated jobs that run training pods must be ready. Before that, one ready Job is sufficient.
 func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message string, running bool) {
 	js := observed.JobSet
-	if js == nil || JobSetSuspended(js) || observed.Decision.Deferred {
+	if js == nil || trainjob.JobSetSuspended(js) || observed.Decision.Deferred {
 		return "", false
 	}
 
@@ -293,7 +275,7 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 	allReady := true
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]
-		if !IsTrainingJob(rjob) {
+		if !trainjob.IsTrainingJob(rjob) {
 			continue
 		}
 
@@ -332,7 +314,7 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 // isReplicatedJobReady reports whether all pods of a replicated job are ready or have succeeded. s is its status.
 func isReplicatedJobReady(observed Observed, next *trainer.TrainJobStatus, rjob *jobset.ReplicatedJob, s trainer.JobStatus) bool {
 	succeeded := observed.Pods.Succeeded[rjob.Name]
-	podsReady := observed.Pods.Ready[rjob.Name]+succeeded >= PodCount(rjob)
+	podsReady := observed.Pods.Ready[rjob.Name]+succeeded >= trainjob.PodCount(rjob)
 	if hasInterruptedPod(observed, next, rjob.Name) && !observed.Decision.Succeeded {
 		return podsReady // JobSet counts such a pod as ready.
 	}
@@ -350,7 +332,7 @@ func isReplicatedJobReady(observed Observed, next *trainer.TrainJobStatus, rjob 
 
 // hasInterruptedPod reports whether a pod of a replicated job exited with code 0 because it was stopped. The pod may be gone.
 func hasInterruptedPod(observed Observed, next *trainer.TrainJobStatus, replicatedJob string) bool {
-	f := CurrentFailure(next, observed.JobSet)
+	f := trainjob.CurrentFailure(next, observed.JobSet)
 	recorded := f != nil && f.ReplicatedJob == replicatedJob && ptr.Deref(f.ExitCode, 1) == 0
 
 	return recorded || observed.Pods.Interrupted.Has(replicatedJob)
@@ -360,7 +342,7 @@ func hasInterruptedPod(observed Observed, next *trainer.TrainJobStatus, replicat
 // job, after the failure that the TrainJob is recovering from.
 func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	js := observed.JobSet
-	notStarted := js == nil || JobSetSuspended(js)
+	notStarted := js == nil || trainjob.JobSetSuspended(js)
 	switch {
 	case observed.Decision.Warning != nil:
 		return observed.Decision.Warning.Message
@@ -371,8 +353,8 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	}
 
 	message := describeWait(observed, next)
-	if f := CurrentFailure(next, js); f != nil && !f.Time.Before(next.ResumeTime) {
-		message = fmt.Sprintf("%s. Recovering from a failure in attempt %d. %s", DescribeFailure(f), f.Attempt, message)
+	if f := trainjob.CurrentFailure(next, js); f != nil && !f.Time.Before(next.ResumeTime) {
+		message = fmt.Sprintf("%s. Recovering from a failure in attempt %d. %s", trainjob.DescribeFailure(f), f.Attempt, message)
 	} else if restart := RestartMessage(next, js); restart != "" && next.Training == nil {
 		message = restart + ". " + message
 	}
@@ -393,7 +375,7 @@ func describeWait(observed Observed, next *trainer.TrainJobStatus) string {
 	}
 
 	// JobSet reports the same counts for a Job without pods and an unstarted Job.
-	if CurrentFailure(next, observed.JobSet) != nil || next.Training != nil {
+	if trainjob.CurrentFailure(next, observed.JobSet) != nil || next.Training != nil {
 		return "Waiting for the pods to be replaced"
 	}
 
@@ -413,7 +395,7 @@ func suspendedMessage(job *trainer.TrainJob, observed Observed) string {
 		return fmt.Sprintf("The TrainJob is suspended, and will be Pending (%s) when resumed: %s", observed.Error.Reason, observed.Error.Message)
 	case observed.Pods.BlockedBy != nil:
 		return "The TrainJob is suspended. " + observed.Pods.BlockedBy.Message
-	case IsQueued(job):
+	case trainjob.IsQueued(job):
 		return fmt.Sprintf("The TrainJob is suspended until Kueue admits it from queue %q", job.Labels[trainer.LabelKueueQueueName])
 	}
 	return "The TrainJob is suspended until spec.suspend is set to false"
@@ -458,4 +440,42 @@ func setConditions(status *trainer.TrainJobStatus, timestamp metav1.Time) {
 	if len(status.Conditions) == 0 {
 		status.Conditions = nil
 	}
+}
+
+// nextTraining returns the new status.training. The field is set when the trainer job becomes ready and cleared
+// when it completes, so that time spent in initializers or later Jobs does not count as a stall.
+func nextTraining(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.TrainingStatus {
+	rjob, s := trainerJob(observed.JobSet, next)
+	if !isActiveState(next.State) || s.Succeeded >= rjob.Replicas {
+		return nil
+	}
+	if next.Training != nil {
+		return next.Training.DeepCopy()
+	}
+
+	isReady := next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0
+	if !isReady {
+		return nil
+	}
+
+	// The control plane's clock may be ahead of the local clock.
+	readyTime := metav1.NewTime(trainjob.LatestTime(now.Time, observed.Pods.Start))
+
+	return &trainer.TrainingStatus{Attempt: trainjob.JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
+}
+
+// isActiveState reports whether a TrainJob in the given state runs its pods or is trying to.
+func isActiveState(state trainer.TrainJobState) bool {
+	return state == trainer.TrainJobPending || state == trainer.TrainJobRunning
+}
+
+// trainerJob returns the replicated job with the trainer step label and its status, or zero values. js may be nil.
+func trainerJob(js *jobset.JobSet, status *trainer.TrainJobStatus) (rjob jobset.ReplicatedJob, s trainer.JobStatus) {
+	if js != nil && trainjob.TrainerIndex(js) >= 0 {
+		rjob = js.Spec.ReplicatedJobs[trainjob.TrainerIndex(js)]
+	}
+	if i := slices.IndexFunc(status.JobsStatus, func(s trainer.JobStatus) bool { return s.Name == rjob.Name }); i >= 0 {
+		s = status.JobsStatus[i]
+	}
+	return rjob, s
 }

@@ -1,4 +1,4 @@
-package trainjob
+package jobstatus
 
 import (
 	"slices"
@@ -6,21 +6,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // maxRecordMessage is the API's limit for the messages in status.attempts.
 const maxRecordMessage = 1024
-
-// IsDisruption reports whether a category is a disruption, including a suspected one.
-func IsDisruption(category trainer.FailureCategory) bool {
-	return category == trainer.CategoryDisruption || category == trainer.CategorySuspectedDisruption
-}
-
-// EndsWithFailure reports whether the decision ends the attempt because of its LastFailure.
-func (d *Decision) EndsWithFailure() bool {
-	return d.Action == ActionRestart || d.Action == ActionFail
-}
 
 // recordAttempt adds the attempt to next.Attempts if the decision has ended it. Such a decision is applied only once,
 // because the same write increments status.restarts or finishes the TrainJob.
@@ -31,19 +23,19 @@ func recordAttempt(current, next *trainer.TrainJobStatus, observed Observed, now
 	if !decision.EndsWithFailure() || cause == nil {
 		return
 	}
-	if !IsSingleAttempt(js) || AttemptEnded(current, js) {
+	if !trainjob.IsSingleAttempt(js) || trainjob.AttemptEnded(current, js) {
 		return
 	}
 
-	applied := decision.Action == ActionFail || AttemptEnded(next, js) // A deadline cancels a restart.
+	applied := decision.Action == recovery.ActionFail || trainjob.AttemptEnded(next, js) // A deadline cancels a restart.
 	record := trainer.AttemptRecord{
-		Attempt:   JobSetAttempt(js),
+		Attempt:   trainjob.JobSetAttempt(js),
 		StartTime: js.CreationTimestamp,
 		EndTime:   now,
 		Counted:   decision.Counted && applied,
 		Category:  cause.Category,
 		Reason:    cause.Reason,
-		Message:   textutil.Truncate(DescribeFailure(cause), maxRecordMessage),
+		Message:   textutil.Truncate(trainjob.DescribeFailure(cause), maxRecordMessage),
 		Rank:      cause.Rank,
 		Index:     cause.Index,
 		Node:      cause.Node,
@@ -63,7 +55,7 @@ func recordAttempt(current, next *trainer.TrainJobStatus, observed Observed, now
 
 	if len(next.Attempts) >= trainer.MaxAttemptRecords {
 		oldestDisruption := slices.IndexFunc(next.Attempts, func(r trainer.AttemptRecord) bool {
-			return IsDisruption(r.Category)
+			return trainjob.IsDisruption(r.Category)
 		})
 		dropped := max(oldestDisruption, 0)
 		next.Attempts = slices.Delete(next.Attempts, dropped, dropped+1)

@@ -1,7 +1,8 @@
-package recovery
+package recovery_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,11 +10,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
 func TestAvoidedNodes(t *testing.T) {
-	var recovery trainer.RecoveryStatus
+	var state trainer.RecoveryStatus
 	for _, step := range []struct {
 		name     string
 		node     string
@@ -34,28 +36,23 @@ func TestAvoidedNodes(t *testing.T) {
 		{name: "a lost pod", node: "f", failure: deleted(7), avoided: "cdf", excluded: "bae"},
 	} {
 		onNode := func(pod *corev1.Pod) { pod.Spec.NodeName = step.node }
-		w := newWorld(history(recovery), pod("p1", step.failure, onNode), pod("p0", lostPeer(6)), failedAt(6))
-		recovery = *w.decide(100).Recovery
+		w := newWorld(history(state), pod("p1", step.failure, onNode), pod("p0", lostPeer(6)), failedAt(6))
+		state = *w.decide(100).Recovery
 
-		var avoided, excluded string
-		for _, node := range recovery.AvoidedNodes {
-			avoided += node.Name
-		}
-		for _, node := range recovery.ExcludedNodes {
-			excluded += node.Name
-		}
+		avoided := strings.Join(trainjob.AvoidedNodes(&state), "")
+		excluded := strings.Join(trainjob.ExcludedNodes(&state), "")
 		expect(t, "avoided nodes after "+step.name, step.avoided, avoided)
 		expect(t, "excluded nodes after "+step.name, step.excluded, excluded)
 	}
 }
 
 func TestDisruptionLoop(t *testing.T) {
-	var recovery trainer.RecoveryStatus
+	var state trainer.RecoveryStatus
 	for i, want := range []time.Duration{0, 10 * time.Second, 20 * time.Second, 40 * time.Second} {
-		recovery = *newWorld(history(recovery), pod("p1", evicted(69)), failedAt(69)).decide(70).Recovery
-		expect(t, fmt.Sprint("backoff after eviction ", i+1), want, recovery.NextAttemptTime.Sub(builders.Time(70)))
+		state = *newWorld(history(state), pod("p1", evicted(69)), failedAt(69)).decide(70).Recovery
+		expect(t, fmt.Sprint("backoff after eviction ", i+1), want, state.NextAttemptTime.Sub(builders.Time(70)))
 	}
-	expect(t, "counted failures", 0, recovery.CountedFailures)
+	expect(t, "counted failures", 0, state.CountedFailures)
 }
 
 func TestJobFailureReasons(t *testing.T) {

@@ -1,4 +1,4 @@
-package trainjob
+package jobstatus
 
 import (
 	"encoding/json"
@@ -18,6 +18,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -64,7 +65,7 @@ func FuzzStatus(f *testing.F) {
 			w.simulateExternalWrites()
 		}
 		message := strings.Repeat(strings.ToValidUTF8(text[:min(len(text), 16)], "?"), int(repeat))
-		w.sync(Observed{Failure: &ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: message}})
+		w.sync(Observed{Failure: &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: message}})
 		if got := w.job.Status.Message; len(got) > maxStatusMessage || !utf8.ValidString(got) {
 			t.Errorf("Got message length %d, want valid UTF-8 of at most %d bytes", len(got), maxStatusMessage)
 		}
@@ -118,7 +119,7 @@ func (w *statusSimulator) randomObservation() Observed {
 		}
 	}
 	if w.oneIn(4) {
-		observed.Error = &ReasonError{Reason: trainer.ReasonCreationFailed, Message: fmt.Sprint("error ", w.random.Intn(3))}
+		observed.Error = &trainjob.ReasonError{Reason: trainer.ReasonCreationFailed, Message: fmt.Sprint("error ", w.random.Intn(3))}
 	}
 	if w.oneIn(60) {
 		observed.Failure = errDeadline
@@ -138,7 +139,7 @@ func (w *statusSimulator) simulateExternalWrites() {
 	}
 	switch w.random.Intn(14) {
 	case 0, 1, 2:
-		w.job.Spec.Suspend = new(!IsSuspended(w.job))
+		w.job.Spec.Suspend = new(!trainjob.IsSuspended(w.job))
 		w.job.Generation++
 	case 3: // A client with older types drops the TTL and deadline fields.
 		w.job.Spec.TTLSecondsAfterFinished, w.job.Spec.ActiveDeadlineSeconds = nil, nil
@@ -166,11 +167,11 @@ func (w *statusSimulator) sync(observed Observed) {
 	next := Next(w.job, observed, w.now)
 	expectEqual(t, "TrainJob argument", job, w.job)
 	expectEqual(t, "JobSet argument", js, observed.JobSet)
-	limits := Limits(newJob(builders.TTL(60), builders.Deadline(600)))
+	limits := trainjob.Limits(newJob(builders.TTL(60), builders.Deadline(600)))
 	limits.ActiveDeadlineFrom = trainer.DeadlineFromCreation
 	expectEqual(t, "limits", limits, *next.Lifecycle)
 
-	if end := terminalCondition(job); end != nil {
+	if end := trainjob.TerminalCondition(job); end != nil {
 		want := job.Status.DeepCopy()
 		want.JobsStatus = next.JobsStatus
 		if string(want.State) != end.Type {

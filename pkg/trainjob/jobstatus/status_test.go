@@ -1,4 +1,4 @@
-package trainjob
+package jobstatus
 
 import (
 	"slices"
@@ -11,12 +11,14 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
 var (
-	errQuota    = &ReasonError{Reason: trainer.ReasonCreationFailed, Message: "exceeded quota"}
-	errDeadline = &ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: "too late"}
+	errQuota    = &trainjob.ReasonError{Reason: trainer.ReasonCreationFailed, Message: "exceeded quota"}
+	errDeadline = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: "too late"}
 )
 
 func formatState(status *trainer.TrainJobStatus) string {
@@ -62,11 +64,11 @@ func TestNextState(t *testing.T) {
 			js.Status.Conditions = []metav1.Condition{{Type: string(jobset.JobSetRestarting), Status: "True", Message: "Job failed"}}
 		}
 	)
-	pods := func(ready, succeeded int32) PodSummary {
-		return PodSummary{Ready: map[string]int32{"train": ready}, Succeeded: map[string]int32{"train": succeeded}}
+	pods := func(ready, succeeded int32) trainjob.PodSummary {
+		return trainjob.PodSummary{Ready: map[string]int32{"train": ready}, Succeeded: map[string]int32{"train": succeeded}}
 	}
-	preflight := func(attempt int32) Decision {
-		return Decision{LastFailure: &trainer.Failure{
+	preflight := func(attempt int32) recovery.Decision {
+		return recovery.Decision{LastFailure: &trainer.Failure{
 			Category: trainer.CategoryPreflight, Reason: "BadGPU", Message: "ECC errors", Container: "preflight", Attempt: attempt, Time: *timeAt(1),
 		}}
 	}
@@ -81,7 +83,7 @@ func TestNextState(t *testing.T) {
 		"no JobSet": {want: waitingForPods, message: "Waiting for the JobSet to be created"},
 		"no Jobs":   {observed: Observed{JobSet: makeJobSet()}, want: waitingForPods, message: "to create its Jobs"},
 		"blocked": {
-			observed: Observed{Error: errQuota, Pods: PodSummary{BlockedBy: pod}},
+			observed: Observed{Error: errQuota, Pods: trainjob.PodSummary{BlockedBy: pod}},
 			want:     "Pending/CreationFailed", message: "exceeded quota",
 		},
 		"initializer not ready": {
@@ -115,7 +117,7 @@ func TestNextState(t *testing.T) {
 			want:     waitingForPods,
 		},
 		"ready": {
-			observed: Observed{JobSet: ready, Pods: PodSummary{BlockedBy: pod}},
+			observed: Observed{JobSet: ready, Pods: trainjob.PodSummary{BlockedBy: pod}},
 			want:     podsReady, message: "All training pods are ready",
 		},
 		"ready despite an error":    {observed: Observed{JobSet: ready, Error: errQuota}, want: podsReady},
@@ -152,14 +154,14 @@ func TestNextState(t *testing.T) {
 			want:     podsReady, message: "At least 2 training pods are ready",
 		},
 		"elastic TrainJob with blocked pods": {
-			observed: Observed{JobSet: waiting, Elastic: elastic, Pods: PodSummary{Ready: map[string]int32{"train": 2}, BlockedBy: pod}},
+			observed: Observed{JobSet: waiting, Elastic: elastic, Pods: trainjob.PodSummary{Ready: map[string]int32{"train": 2}, BlockedBy: pod}},
 			want:     "Running/Unschedulable", message: "At least 2 training pods are ready. pod blocker", blocker: pod,
 		},
 		"stalled elastic TrainJob with blocked pods": {
 			job: func(job *trainer.TrainJob) { job.Status.Training = &trainer.TrainingStatus{Attempt: 1} },
 			observed: Observed{
-				JobSet: waiting, Elastic: elastic, Pods: PodSummary{Ready: map[string]int32{"train": 2}, BlockedBy: pod},
-				Decision: Decision{Stall: &trainer.Stall{Reason: trainer.StallNoProgress, Message: "no reports"}},
+				JobSet: waiting, Elastic: elastic, Pods: trainjob.PodSummary{Ready: map[string]int32{"train": 2}, BlockedBy: pod},
+				Decision: recovery.Decision{Stall: &trainer.Stall{Reason: trainer.StallNoProgress, Message: "no reports"}},
 			},
 			want: "Running/NoProgress", message: "no reports",
 		},
@@ -167,13 +169,13 @@ func TestNextState(t *testing.T) {
 		"elastic TrainJob with a succeeded pod": {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(0, 1)}, want: podsReady},
 
 		"restarting": {
-			observed: Observed{JobSet: copyJobSet(waiting, restarting), Pods: PodSummary{BlockedBy: pod}},
+			observed: Observed{JobSet: copyJobSet(waiting, restarting), Pods: trainjob.PodSummary{BlockedBy: pod}},
 			want:     "Pending/Unschedulable", blocker: pod,
 			message: `Restarting after a failure (attempt 2): Job failed. pod blocker`,
 		},
 		"resuming": {observed: Observed{JobSet: copyJobSet(ready, builders.RequestSuspend())}, want: waitingForPods, message: "to create its Jobs"},
 		"resuming while old pods are terminating": {
-			observed: Observed{JobSet: copyJobSet(ready, builders.RequestSuspend()), Pods: PodSummary{Active: sets.New("train")}},
+			observed: Observed{JobSet: copyJobSet(ready, builders.RequestSuspend()), Pods: trainjob.PodSummary{Active: sets.New("train")}},
 			want:     waitingForPods, message: "previous pods to terminate",
 		},
 
@@ -187,7 +189,7 @@ func TestNextState(t *testing.T) {
 			want: "Suspended/Suspended", message: "will be Pending (CreationFailed) when resumed: exceeded quota",
 		},
 		"suspended with a blocker": {
-			job: suspend, observed: Observed{Pods: PodSummary{BlockedBy: pod}},
+			job: suspend, observed: Observed{Pods: trainjob.PodSummary{BlockedBy: pod}},
 			want: "Suspended/Suspended", message: "pod blocker", blocker: pod,
 		},
 
@@ -240,7 +242,7 @@ func TestNextTimestamps(t *testing.T) {
 		Snapshot: &trainer.RuntimeSnapshotReference{UID: "1"},
 		Nodes:    new(int32(4)),
 		Elastic:  &trainer.ElasticStatus{MinNodes: 2},
-		Pods:     PodSummary{Preflight: &trainer.PreflightStatus{Outcome: "Pass"}},
+		Pods:     trainjob.PodSummary{Preflight: &trainer.PreflightStatus{Outcome: "Pass"}},
 	}
 	step(1, true, recorded)
 	step(2, false, Observed{})
@@ -291,7 +293,7 @@ func TestJobsStatus(t *testing.T) {
 	}, jobsStatus(job, Observed{JobSet: js}))
 	for _, js := range []*jobset.JobSet{nil, makeJobSet()} {
 		expectEqual(t, "statuses without Jobs", []trainer.JobStatus{{Name: "b", Active: 2}, {Name: "a"}},
-			jobsStatus(job, Observed{JobSet: js, Pods: PodSummary{Active: sets.New("b")}}))
+			jobsStatus(job, Observed{JobSet: js, Pods: trainjob.PodSummary{Active: sets.New("b")}}))
 	}
 }
 
@@ -313,12 +315,12 @@ func TestJobsStatusKeepsQuota(t *testing.T) {
 func TestJobSetHelpers(t *testing.T) {
 	js := makeJobSet(builders.ReadyStatus("init"), builders.ReadyStatus("train"))
 	notFailed := func(js *jobset.JobSet) { js.Status.Conditions = []metav1.Condition{{Type: "Failed", Status: "False"}} }
-	expectEqual(t, "trainer index", 1, TrainerIndex(js))
-	expectEqual(t, "active", true, JobSetActive(copyJobSet(js, notFailed, builders.JobSetSuspended(true))))
-	expectEqual(t, "JobSetActive() for a nil JobSet", false, JobSetActive(nil))
-	expectEqual(t, "JobSetActive() for a finished JobSet", false, JobSetActive(failedJobSet("FailedJobs")))
+	expectEqual(t, "trainer index", 1, trainjob.TrainerIndex(js))
+	expectEqual(t, "active", true, trainjob.JobSetActive(copyJobSet(js, notFailed, builders.JobSetSuspended(true))))
+	expectEqual(t, "JobSetActive() for a nil JobSet", false, trainjob.JobSetActive(nil))
+	expectEqual(t, "JobSetActive() for a finished JobSet", false, trainjob.JobSetActive(failedJobSet("FailedJobs")))
 	expectEqual(t, "JobSetActive() for a terminating JobSet", false,
-		JobSetActive(copyJobSet(js, func(js *jobset.JobSet) { js.DeletionTimestamp = timeAt(1) })))
+		trainjob.JobSetActive(copyJobSet(js, func(js *jobset.JobSet) { js.DeletionTimestamp = timeAt(1) })))
 	expectEqual(t, "restart message without a cause", "Restarting after a failure (attempt 2)",
 		RestartMessage(&trainer.TrainJobStatus{}, failedJobSet("FailedJobs")))
 	expectEqual(t, "restart message without a JobSet", "", RestartMessage(&trainer.TrainJobStatus{}, nil))

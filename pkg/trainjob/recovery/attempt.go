@@ -1,0 +1,145 @@
+package recovery
+
+import (
+	"cmp"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+// attempt is the view of the current attempt that all steps of a decision share. Nothing modifies it.
+type attempt struct {
+	Input
+	status *trainer.TrainJobStatus
+	// history is status.recovery, or the zero value.
+	history trainer.RecoveryStatus
+	number  int32
+	// restartable is true if the controller, rather than the runtime's policies, handles failures.
+	restartable bool
+	// elastic is true if training continues with as few as minNodes pods.
+	elastic  bool
+	minNodes int32
+	// jobs and pods belong to this attempt, and are sorted by name.
+	jobs  []*podinfo.Job
+	pods  []*podinfo.Pod
+	jobOf map[podinfo.Member]*podinfo.Job
+	// versions holds every known version of the JobSet's pods that shows a failure: first the retained ones, in the order in
+	// which they were received, and then the current ones. If JobSet restarts the TrainJob, some belong to earlier attempts.
+	versions []*podinfo.Pod
+	counts   trainjob.PodSummary
+	// training contains the replicated jobs that run training pods.
+	training map[string]bool
+	// needed contains the Jobs whose pods must all succeed.
+	needed map[podinfo.Member]bool
+}
+
+func newAttempt(in Input) *attempt {
+	a := &attempt{
+		Input:    in,
+		status:   &in.Job.Status,
+		history:  ptr.Deref(in.Job.Status.Recovery, trainer.RecoveryStatus{}),
+		number:   trainjob.JobSetAttempt(in.JobSet),
+		counts:   podinfo.CountPods(in.JobSet, in.Children, in.Now),
+		training: trainjob.TrainingJobs(in.JobSet),
+	}
+	a.minNodes, _, a.elastic = trainjob.ElasticBounds(in.JobSet)
+
+	hasLimit := trainjob.Limits(in.Job).BackoffLimit != nil
+	a.restartable = hasLimit && trainjob.IsSingleAttempt(in.JobSet) && !trainjob.IsBeingDeleted(in.Job)
+
+	a.jobs = filter(in.Children.Jobs, func(job *podinfo.Job) bool { return job.Attempt == a.number })
+	slices.SortFunc(a.jobs, func(x, y *podinfo.Job) int { return cmp.Compare(x.Name, y.Name) })
+	a.jobOf = make(map[podinfo.Member]*podinfo.Job, len(a.jobs))
+	for _, job := range a.jobs {
+		a.jobOf[job.Member] = job
+	}
+	a.needed = neededJobs(in.JobSet, a.jobs)
+
+	pods := slices.SortedFunc(slices.Values(in.Children.Pods), func(x, y *podinfo.Pod) int { return cmp.Compare(x.Name, y.Name) })
+	a.pods = filter(pods, a.isCurrent)
+	a.versions = filter(slices.Concat(in.Children.FailedPods, pods), func(pod *podinfo.Pod) bool {
+		return pod.Failure != nil && pod.JobSetUID == in.JobSet.UID && pod.Attempt <= a.number && !a.stoppedOnRequest(pod)
+	})
+
+	return a
+}
+
+// isCurrent reports whether a pod belongs to this attempt.
+func (a *attempt) isCurrent(pod *podinfo.Pod) bool { return pod.Attempt == a.number }
+
+func (a *attempt) isTraining(pod *podinfo.Pod) bool { return a.training[pod.ReplicatedJob] }
+
+// hostsRendezvous reports whether a pod is index 0 of an elastic TrainJob, without which the other pods cannot train.
+func (a *attempt) hostsRendezvous(pod *podinfo.Pod) bool {
+	return a.elastic && a.isTraining(pod) && pod.Index == 0
+}
+
+func (a *attempt) suspended() bool {
+	return trainjob.IsSuspended(a.Job) || trainjob.JobSetSuspended(a.JobSet)
+}
+
+// stopping reports whether the pods are being stopped on request, because of a suspension or a deletion.
+func (a *attempt) stopping() bool {
+	return a.suspended() || trainjob.IsBeingDeleted(a.Job) || !a.JobSet.DeletionTimestamp.IsZero()
+}
+
+// stoppedOnRequest reports whether a pod was deleted by a suspension, or with the TrainJob or its JobSet.
+func (a *attempt) stoppedOnRequest(pod *podinfo.Pod) bool {
+	if pod.Failure == nil || !isDeletion(pod.Failure) || !a.isCurrent(pod) {
+		return false
+	}
+
+	switch job := a.jobOf[pod.Member]; {
+	case job == nil:
+		return a.stopping()
+	case pod.Failure.Time.Time.Before(job.StartedAt):
+		return true // A lost pod can outlast the suspension.
+	case job.SuccessCriteriaMet || job.Failed:
+		return false // The deletion may be the reason for the Job's result.
+	default:
+		return a.stopping() || job.IsStopped()
+	}
+}
+
+// failedJobs returns the Jobs that have failed or are about to.
+func (a *attempt) failedJobs() []*podinfo.Job {
+	return filter(a.jobs, func(job *podinfo.Job) bool { return job.Failed })
+}
+
+// recordedFacts returns the facts that the status has about this attempt.
+func (a *attempt) recordedFacts() trainer.AttemptFacts {
+	if facts := a.history.Facts; facts.JobSetUID == a.JobSet.UID && facts.Attempt == a.number {
+		return facts
+	}
+
+	return trainer.AttemptFacts{JobSetUID: a.JobSet.UID, Attempt: a.number}
+}
+
+// timestamp returns the current time with the resolution of the API.
+func (a *attempt) timestamp() metav1.Time { return metav1.NewTime(a.Now).Rfc3339Copy() }
+
+// filter returns the items that satisfy keep, in a new slice.
+func filter[T any](items []T, keep func(T) bool) []T {
+	var kept []T
+	for _, item := range items {
+		if keep(item) {
+			kept = append(kept, item)
+		}
+	}
+
+	return kept
+}
+
+// first returns the first item that matches, or nil.
+func first[T any](items []*T, matches func(*T) bool) *T {
+	if i := slices.IndexFunc(items, matches); i >= 0 {
+		return items[i]
+	}
+
+	return nil
+}

@@ -1,0 +1,212 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+const (
+	// stableAfter is how long an attempt must run to reset the backoff and the number of excused attempts.
+	stableAfter = 10 * time.Minute
+	// disruptionLoopThreshold is how long an attempt must run for an uncounted failure to skip the backoff.
+	disruptionLoopThreshold = time.Minute
+	// initialBackoff and maxBackoff bound the delay after the second and later short attempts.
+	initialBackoff = 10 * time.Second
+	maxBackoff     = 5 * time.Minute
+	// maxExcusedAttempts bounds the benefit of the doubt, so that a program that always fails is stopped.
+	maxExcusedAttempts = 16
+)
+
+// result is the effect of an attempt on the TrainJob's retries.
+type result int
+
+const (
+	notCounted result = iota
+	// excused is not counted up to maxExcusedAttempts. An attempt that runs for stableAfter resets that number.
+	excused
+	// doubtful is like excused, but never resets the number, because the program may fail in the same way every time.
+	doubtful
+	counted
+	// stopped fails the TrainJob without using its retries.
+	stopped
+)
+
+// rule is a row of the table in docs/reference/recovery.md.
+type rule struct {
+	name   string
+	result result
+}
+
+var (
+	ruleElasticError         = rule{name: "ErrorAfterDisruption", result: doubtful}
+	ruleDisrupted            = rule{name: "Disrupted", result: notCounted}
+	ruleDeleted              = rule{name: "Deleted", result: excused}
+	ruleNodeFault            = rule{name: "NodeFault", result: excused}
+	ruleSuspected            = rule{name: "Suspected", result: doubtful}
+	rulePreflightRescheduled = rule{name: "PreflightRescheduled", result: notCounted}
+	rulePreflightStopped     = rule{name: "PreflightStopped", result: stopped}
+	ruleFailed               = rule{name: "Failed", result: counted}
+)
+
+// matchRule returns the first rule that applies to an attempt that has ended. faults are its node faults.
+func matchRule(a *attempt, facts trainer.AttemptFacts, faults []*trainer.Failure, failures []failure) rule {
+	podWasStopped := facts.Disrupted || facts.Deleted
+	preflight := preflightResults(failures)
+
+	switch {
+	case a.elastic && facts.OwnError && podWasStopped && !rendezvousWasStopped(a, facts):
+		// Elastic training can survive a disruption in every attempt, so that alone must not excuse an error forever.
+		return ruleElasticError
+	case facts.Disrupted:
+		return ruleDisrupted
+	case facts.Deleted:
+		return ruleDeleted
+	case len(faults) > 0:
+		return ruleNodeFault
+	case facts.Suspected && !facts.OwnError:
+		return ruleSuspected
+	case len(preflight) > 0:
+		return matchPreflightRule(a, preflight)
+	}
+
+	return ruleFailed
+}
+
+// rendezvousWasStopped reports whether index 0 of an elastic TrainJob was stopped. Had it failed by itself, its pod would remain.
+func rendezvousWasStopped(a *attempt, facts trainer.AttemptFacts) bool {
+	failed := slices.ContainsFunc(a.pods, func(pod *podinfo.Pod) bool { return a.hostsRendezvous(pod) && failedByItself(pod) })
+
+	return facts.Doomed && !failed
+}
+
+// preflightResults returns the failed preflight checks. A check that only lost a peer is no result if a pod has an error.
+func preflightResults(failures []failure) []failure {
+	results := filter(failures, func(f failure) bool { return f.Category == trainer.CategoryPreflight })
+	own := filter(results, func(f failure) bool { return f.kind != kindPeerError })
+	if len(own) > 0 || slices.ContainsFunc(failures, failure.isError) {
+		return own
+	}
+
+	return results
+}
+
+// matchPreflightRule reschedules once or stops, as KEP-3416 specifies.
+func matchPreflightRule(a *attempt, results []failure) rule {
+	// If the checks have passed before, the problem may be temporary, and one result must not fail the TrainJob.
+	passedBefore := a.status.FirstRunningTime != nil
+	fatal := slices.ContainsFunc(results, func(f failure) bool { return ptr.Deref(f.ExitCode, 0) == report.ExitStop })
+	deservesRestart := passedBefore || !fatal
+
+	switch {
+	case deservesRestart && !a.history.PreflightRescheduled:
+		return rulePreflightRescheduled
+	case passedBefore:
+		return ruleFailed
+	}
+
+	return rulePreflightStopped
+}
+
+// count applies a rule to the counters of status.recovery, and reports whether the attempt counts toward backoffLimit.
+func count(a *attempt, rule rule) (next *trainer.RecoveryStatus, isCounted bool) {
+	next = a.history.DeepCopy()
+	next.Facts = trainer.AttemptFacts{}
+	if rule == rulePreflightRescheduled {
+		next.PreflightRescheduled = true
+	}
+
+	ran := runningTime(a)
+	if ran >= stableAfter && rule.result != doubtful {
+		next.ExcusedAttempts = 0
+	}
+
+	needsExcuse := rule.result == excused || rule.result == doubtful
+	switch {
+	case needsExcuse && next.ExcusedAttempts < maxExcusedAttempts:
+		next.ExcusedAttempts++
+	case needsExcuse, rule.result == counted:
+		next.CountedFailures++
+		isCounted = true
+	}
+
+	var delay time.Duration
+	switch {
+	case ran >= stableAfter:
+		next.ShortAttempts = 0
+	case ran < disruptionLoopThreshold || isCounted:
+		next.ShortAttempts++
+		delay = backoff(next.ShortAttempts)
+	}
+	next.NextAttemptTime = new(metav1.NewTime(a.timestamp().Add(delay)))
+
+	return next, isCounted
+}
+
+// findStopReason returns the reason and the explanation if the TrainJob must fail instead of restarting, and "" otherwise.
+func findStopReason(a *attempt, rule rule, decision Decision, failures []failure) (reason, explanation string) {
+	if rule.result == stopped {
+		return decision.LastFailure.Reason, "The TrainJob was stopped by a preflight check"
+	}
+	if !decision.Counted {
+		return "", ""
+	}
+
+	if job := first(a.jobs, func(job *podinfo.Job) bool { return job.FailureReason == batchv1.JobReasonPodFailurePolicy }); job != nil {
+		return trainer.ReasonPodFailurePolicy,
+			fmt.Sprintf("The failure is not retried, because it matches a FailJob rule in the podFailurePolicy of Job %q", job.Name)
+	}
+
+	limit := *trainjob.Limits(a.Job).BackoffLimit
+	if decision.Recovery.CountedFailures <= limit {
+		return "", ""
+	}
+
+	explanation = fmt.Sprintf("The TrainJob has exceeded its backoffLimit of %d", limit)
+	if rule.result != counted {
+		explanation += fmt.Sprintf(", after %d attempts that were not counted", maxExcusedAttempts)
+	}
+	if suspect := suspectOf(rule, decision.LastFailure, failures); suspect != nil && suspect.Pod != decision.LastFailure.Pod {
+		explanation += ". " + trainjob.DescribeFailure(suspect)
+	}
+
+	return trainer.ReasonBackoffLimitExceeded, explanation
+}
+
+// runningTime returns how long the attempt was Running without a stall.
+func runningTime(a *attempt) time.Duration {
+	training := a.status.Training
+	if training == nil {
+		return 0
+	}
+
+	end := a.Now
+	switch {
+	case training.Stall != nil:
+		end = training.Stall.Since.Time
+	case a.status.State != trainer.TrainJobRunning && a.status.LastTransitionTime != nil:
+		end = a.status.LastTransitionTime.Time
+	}
+
+	return end.Sub(training.ReadyTime.Time)
+}
+
+// backoff returns the delay after the given number of consecutive short attempts: 0s, 10s, 20s, 40s and so on.
+func backoff(shortAttempts int32) time.Duration {
+	if shortAttempts <= 1 {
+		return 0
+	}
+
+	const maxDoublings = 10 // This exceeds maxBackoff, and avoids an overflow.
+
+	return min(initialBackoff<<min(shortAttempts-2, maxDoublings), maxBackoff)
+}

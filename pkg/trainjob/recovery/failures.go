@@ -1,0 +1,349 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+// failure is something that has gone wrong in an attempt, with the pod at fault identified.
+type failure struct {
+	*trainer.Failure
+	kind kind
+}
+
+// kind ranks failures by how much they tell the user, most informative first.
+type kind int
+
+const (
+	kindNodeDown kind = iota
+	kindMarked
+	kindDeleted
+	kindNodeFault
+	kindPreflightStop
+	kindPreflight
+	// kindOutOfResources is an OOM kill or a node-pressure eviction, which the kubelet reports after the peers' errors.
+	kindOutOfResources
+	kindNotStarted
+	// kindException is a Python exception, or an exit or a hang that the worker hook has traced to a process.
+	kindException
+	kindOtherError
+	// kindErrorAfterStop is an error that may only be the program's reaction to SIGTERM.
+	kindErrorAfterStop
+	kindLostPod
+	kindPeerError
+)
+
+func classify(f *trainer.Failure) failure { return failure{Failure: f, kind: kindOf(f)} }
+
+func kindOf(f *trainer.Failure) kind {
+	switch f.Category {
+	case trainer.CategoryDisruption:
+		switch f.Reason {
+		case trainer.FailureNodeLost, trainer.FailureNodeShutdown:
+			return kindNodeDown
+		case trainer.FailureDeleted:
+			return kindDeleted
+		}
+		return kindMarked
+	case trainer.CategorySuspectedDisruption:
+		if f.Reason == trainer.FailurePodNotStarted {
+			return kindNotStarted
+		}
+		return kindLostPod
+	case trainer.CategoryNodeFault:
+		return kindNodeFault
+	default:
+		return kindOfError(f)
+	}
+}
+
+func kindOfError(f *trainer.Failure) kind {
+	switch {
+	case isPeerError(f):
+		return kindPeerError
+	case f.Category == trainer.CategoryPreflight && ptr.Deref(f.ExitCode, 0) == report.ExitStop:
+		return kindPreflightStop
+	case f.Category == trainer.CategoryPreflight:
+		return kindPreflight
+	case f.Reason == trainer.FailureOOMKilled, f.Reason == trainer.FailureEvicted:
+		return kindOutOfResources
+	case f.Rank != nil, f.Category == trainer.CategoryStall, trainjob.LastException(f.Message) != "":
+		return kindException
+	}
+
+	return kindOtherError
+}
+
+// isError reports whether a failure is an error of the pod's own containers that does not blame a peer.
+func (f failure) isError() bool {
+	return f.kind == kindOutOfResources || f.kind == kindException || f.kind == kindOtherError
+}
+
+func isPeerError(f *trainer.Failure) bool { return f.Reason == trainer.FailurePeerFailed }
+
+// listFailures returns the failures of the JobSet's pods and status.lastFailure, whose pod may be gone. They are ranked.
+func listFailures(a *attempt, facts trainer.AttemptFacts) []failure {
+	var failures []failure
+	if f := a.status.LastFailure; f != nil && f.Attempt <= a.number && !f.Time.Before(&a.JobSet.CreationTimestamp) {
+		failures = append(failures, classify(f))
+	}
+
+	if len(a.versions) > 0 {
+		pods := groupByIndex(slices.Concat(a.Children.Pods, a.versions))
+		for _, pod := range a.versions {
+			failures = append(failures, failuresReportedBy(a, pod, pods)...)
+		}
+		failures = append(failures, deletions(a)...)
+	}
+	if pod := findAwaitedPod(a); pod != nil {
+		failures = append(failures, classify(notStartedFailure(a, pod)))
+	}
+
+	// Omit what the facts contradict, and what the attempt has left behind.
+	deletedByFailedJob := len(a.failedJobs()) > 0 && !facts.Deleted && !onlyDeletionExplainsFailure(a, facts)
+	failures = slices.DeleteFunc(failures, func(f failure) bool {
+		switch {
+		case stepSucceeded(a, f.ReplicatedJob):
+			return ptr.Deref(f.ExitCode, 1) != 0
+		case f.kind == kindDeleted:
+			return deletedByFailedJob
+		default:
+			return f.kind == kindNotStarted && facts.OwnError
+		}
+	})
+
+	return rank(a, failures)
+}
+
+// listFinalFailures is like listFailures for an attempt that has ended. It adds the pods that have not stopped.
+func listFinalFailures(a *attempt, facts trainer.AttemptFacts) []failure {
+	failures := filter(listFailures(a, facts), func(f failure) bool { return f.Attempt == a.number })
+
+	for _, pod := range unfinishedPods(a) {
+		if pod.NodeNotReady() {
+			f := newFailure(a, trainer.CategoryDisruption, trainer.FailureNodeLost, podinfo.MessageNodeLost)
+			failures = append(failures, classify(pod.Identify(f)))
+		} else if pod.IsLost(a.Now) {
+			f := newFailure(a, trainer.CategorySuspectedDisruption, trainer.FailurePodLost, "the pod did not terminate after its grace period")
+			failures = append(failures, classify(pod.Identify(f)))
+		}
+	}
+
+	return rank(a, withoutSharedFaults(a, failures))
+}
+
+// failuresReportedBy returns what a version of a pod reports, except for a deletion.
+func failuresReportedBy(a *attempt, pod *podinfo.Pod, pods podsByIndex) []failure {
+	failures := faultsFoundByPreflight(pod, pods)
+	if !isDeletion(pod.Failure) {
+		failures = append(failures, classify(attribute(a, *pod.Failure, pod, pods)))
+	}
+
+	if pod.ExitError != nil {
+		f := classify(attribute(a, *pod.ExitError, pod, pods))
+		isTraced := f.Rank != nil || f.Category == trainer.CategoryStall
+		if f.kind != kindOutOfResources && f.isError() && !isTraced && pod.Failure.Time.Before(&f.Time) {
+			f.kind = kindErrorAfterStop
+		}
+		failures = append(failures, f)
+	}
+
+	return failures
+}
+
+// deletions returns the deletions that can be the cause of a failure: that of the first pod that someone else deleted, and that
+// of the pod that hosts an elastic rendezvous.
+func deletions(a *attempt) []failure {
+	firstDeleted := first(deletedFirst(a), func(pod *podinfo.Pod) bool { return !removedByScaleDown(a, pod) })
+
+	var failures []failure
+	for _, pod := range filter(a.versions, a.isCurrent) {
+		isFirst := firstDeleted != nil && pod.Name == firstDeleted.Name
+		if isDeletion(pod.Failure) && (isFirst || a.hostsRendezvous(pod)) {
+			failures = append(failures, classify(pod.Identify(*pod.Failure)))
+		}
+	}
+
+	return failures
+}
+
+// removedByScaleDown reports whether an elastic TrainJob no longer has a pod's index. The JobSet's cache can lag.
+func removedByScaleDown(a *attempt, pod *podinfo.Pod) bool {
+	i := trainjob.TrainerIndex(a.JobSet)
+	if !a.elastic || i < 0 {
+		return false
+	}
+
+	current := trainjob.PodCount(&a.JobSet.Spec.ReplicatedJobs[i])
+	desired := ptr.Deref(ptr.Deref(a.Job.Spec.Trainer, trainer.Trainer{}).NumNodes, current)
+
+	return pod.Index >= min(current, desired)
+}
+
+// withoutSharedFaults turns a fault that all pods have, on several nodes, into an error of the TrainJob.
+func withoutSharedFaults(a *attempt, failures []failure) []failure {
+	i := slices.IndexFunc(failures, func(f failure) bool { return f.kind == kindNodeFault })
+	if i < 0 || a.status.Resources.NumNodes == nil {
+		return failures
+	}
+
+	fault := failures[i]
+	isSame := func(f failure) bool { return f.kind == kindNodeFault && f.Reason == fault.Reason }
+	indexes := sets.New[int32]()
+	nodes := sets.New[string]()
+	for _, f := range filter(failures, isSame) {
+		indexes.Insert(ptr.Deref(f.Index, -1))
+		nodes.Insert(f.Node)
+	}
+	if nodes.Len() < 2 || indexes.Len() < int(*a.status.Resources.NumNodes) {
+		return failures
+	}
+
+	shared := fault.DeepCopy()
+	shared.Category = trainer.CategoryError
+	code := ptr.Deref(fault.ExitCode, 0)
+	requestsAction := code == report.ExitReschedule || code == report.ExitStop
+	if isFoundByPreflight(shared) && requestsAction {
+		shared.Category = trainer.CategoryPreflight
+	}
+
+	return append(slices.DeleteFunc(slices.Clone(failures), isSame), classify(shared))
+}
+
+// podsByIndex finds the pods that a failed pod blames. Each of thousands of pods can blame one.
+type podsByIndex map[int][]*podinfo.Pod
+
+func groupByIndex(pods []*podinfo.Pod) podsByIndex {
+	byIndex := make(podsByIndex, len(pods))
+	for _, pod := range pods {
+		byIndex[int(pod.Index)] = append(byIndex[int(pod.Index)], pod)
+	}
+
+	return byIndex
+}
+
+// faultsFoundByPreflight returns a node fault for each pod that the checks of a failed pod showed to be faulty. Such a pod
+// may be unable to report the fault itself. The report only selects an index, so it cannot name a node outside the TrainJob.
+// pods must include the removed pods, because a Job deletes the faulty pod as soon as the witness fails.
+func faultsFoundByPreflight(witness *podinfo.Pod, pods podsByIndex) []failure {
+	r := witness.Preflight
+	if r == nil || !r.PeerFailed {
+		return nil
+	}
+
+	var suspects []*podinfo.Pod
+	for _, index := range r.FaultyIndexes {
+		suspects = append(suspects, pods[index]...)
+	}
+
+	var faults []failure
+	for _, pod := range suspects {
+		isPeer := pod.JobSetUID == witness.JobSetUID && pod.ReplicatedJob == witness.ReplicatedJob && pod.Attempt == witness.Attempt
+		if isPeer && pod.Node != "" {
+			faults = append(faults, classify(pod.Identify(trainer.Failure{
+				Category:  trainer.CategoryNodeFault,
+				Reason:    r.Reason,
+				Message:   r.Message,
+				Container: trainer.ContainerPreflight,
+				Time:      witness.Failure.Time,
+			})))
+		}
+	}
+
+	return faults
+}
+
+// attribute returns a pod's failure with the fields that identify the pod at fault.
+func attribute(a *attempt, f trainer.Failure, reporter *podinfo.Pod, pods podsByIndex) *trainer.Failure {
+	if f.Category == trainer.CategoryStall {
+		return attributeHang(f, reporter, pods)
+	}
+
+	identified := reporter.Identify(f)
+	isFromOutput := f.Reason == trainer.FailureError || f.Reason == trainer.FailureGPUHardwareError
+	if reporter.RelaysOutput && isFromOutput && f.Container == trainer.ContainerNode && countTrainingPods(a) > 1 {
+		identified.Node = "" // The error can be that of any rank.
+	}
+
+	return identified
+}
+
+func countTrainingPods(a *attempt) int32 {
+	var count int32
+	for i := range a.JobSet.Spec.ReplicatedJobs {
+		if rjob := &a.JobSet.Spec.ReplicatedJobs[i]; a.training[rjob.Name] {
+			count += trainjob.PodCount(rjob)
+		}
+	}
+
+	return count
+}
+
+// attributeHang identifies the pod with the hung process. All pods report the same hang, and that pod may be unable to.
+func attributeHang(f trainer.Failure, reporter *podinfo.Pod, pods podsByIndex) *trainer.Failure {
+	var candidates []*podinfo.Pod
+	if f.Index != nil {
+		candidates = pods[int(*f.Index)]
+	}
+
+	var suspect *podinfo.Pod
+	for _, pod := range candidates {
+		existed := pod.Attempt == reporter.Attempt && !pod.CreationTimestamp.After(f.Time.Time)
+		isNewest := suspect == nil || suspect.CreationTimestamp.Before(&pod.CreationTimestamp)
+		if existed && isNewest {
+			suspect = pod
+		}
+	}
+	if suspect != nil {
+		return suspect.Identify(f)
+	}
+
+	f.ReplicatedJob = reporter.ReplicatedJob
+	f.Attempt = reporter.Attempt
+
+	return &f
+}
+
+func newFailure(a *attempt, category trainer.FailureCategory, reason, message string) trainer.Failure {
+	return trainer.Failure{Category: category, Reason: reason, Message: message, Attempt: a.number, Time: a.timestamp()}
+}
+
+func notStartedFailure(a *attempt, pod *podinfo.Pod) *trainer.Failure {
+	var message string
+	switch {
+	case pod.Node == "":
+		message = "the pod was still waiting for a node"
+	case pod.NotStarted:
+		message = "the pod was still waiting for its container to be created"
+	default:
+		message = "the pod started only when another pod had stopped waiting for it"
+	}
+	if pod.Waiting != nil && !pod.Waiting.Expected {
+		message += ": " + pod.Waiting.Message
+	}
+
+	return pod.Identify(newFailure(a, trainer.CategorySuspectedDisruption, trainer.FailurePodNotStarted, message))
+}
+
+// unknownFailure describes an attempt that has ended although no pod shows why.
+func unknownFailure(a *attempt, facts trainer.AttemptFacts) *trainer.Failure {
+	if facts.Deleted {
+		return new(newFailure(a, trainer.CategoryDisruption, trainer.FailureDeleted, "a pod was deleted"))
+	}
+
+	f := newFailure(a, trainer.CategoryError, trainer.FailureError, "the JobSet failed for an unknown reason")
+	if failed := a.failedJobs(); len(failed) > 0 {
+		f.ReplicatedJob = failed[0].ReplicatedJob
+		f.Message = fmt.Sprintf("the pods of Job %q failed for an unknown reason", failed[0].Name)
+	}
+
+	return &f
+}

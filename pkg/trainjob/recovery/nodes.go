@@ -1,0 +1,120 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+// maxNodes is the API's limit for status.recovery.nodes.
+const maxNodes = 64
+
+// nodeFaults returns the failures that show a faulty node, including the hardware errors that only a log shows.
+func nodeFaults(a *attempt, failures []failure) []*trainer.Failure {
+	var faults []*trainer.Failure
+	for _, f := range failures {
+		if explained := withLogError(a, f.Failure); explained.Category == trainer.CategoryNodeFault {
+			faults = append(faults, explained)
+		}
+	}
+
+	return faults
+}
+
+// firstFaultOfEachNode returns one fault for each node that is known, for as many nodes as the status can hold.
+func firstFaultOfEachNode(faults []*trainer.Failure) []*trainer.Failure {
+	var distinct []*trainer.Failure
+	seen := sets.New("")
+	for _, fault := range faults {
+		if !seen.Has(fault.Node) && len(distinct) < maxNodes {
+			distinct = append(distinct, fault)
+			seen.Insert(fault.Node)
+		}
+	}
+
+	return distinct
+}
+
+// suspectOf returns the failure whose node the next attempt avoids although it has no known fault, or nil.
+func suspectOf(rule rule, cause *trainer.Failure, failures []failure) *trainer.Failure {
+	switch rule {
+	case ruleSuspected:
+		if i := slices.IndexFunc(failures, func(f failure) bool { return f.Category == trainer.CategorySuspectedDisruption }); i >= 0 {
+			return failures[i].Failure
+		}
+	case rulePreflightRescheduled, rulePreflightStopped, ruleFailed:
+		if !isPeerError(cause) {
+			return cause
+		}
+	}
+
+	return nil
+}
+
+// nextNodes returns status.recovery.nodes after an attempt. suspect may be nil.
+func nextNodes(nodes []trainer.AvoidedNode, faults []*trainer.Failure, suspect *trainer.Failure) []trainer.AvoidedNode {
+	find := func(name string) trainer.AvoidedNode {
+		if i := slices.IndexFunc(nodes, func(node trainer.AvoidedNode) bool { return node.Name == name }); i >= 0 {
+			return nodes[i]
+		}
+		return trainer.AvoidedNode{Name: name}
+	}
+
+	for _, fault := range faults {
+		// An exclusion can leave the pods unschedulable, so it takes strong evidence.
+		node := find(fault.Node)
+		node.Excluded = node.Faulty || isFoundByPreflight(fault)
+		node.Faulty = true
+		node.Reason = fault.Reason
+		nodes = moveToEnd(nodes, node)
+	}
+
+	if suspect != nil && suspect.Node != "" {
+		node := find(suspect.Node)
+		if !node.Faulty {
+			node.Reason = suspect.Reason
+		}
+		nodes = moveToEnd(nodes, node)
+	}
+
+	// A faulty node stays in the list, so that a second fault excludes it.
+	avoided := trainjob.AvoidedNodes(&trainer.RecoveryStatus{Nodes: nodes})
+	nodes = filter(nodes, func(node trainer.AvoidedNode) bool { return node.Faulty || slices.Contains(avoided, node.Name) })
+
+	return nodes[max(len(nodes)-maxNodes, 0):]
+}
+
+func moveToEnd(nodes []trainer.AvoidedNode, node trainer.AvoidedNode) []trainer.AvoidedNode {
+	return append(filter(nodes, func(other trainer.AvoidedNode) bool { return other.Name != node.Name }), node)
+}
+
+func isFoundByPreflight(fault *trainer.Failure) bool {
+	return fault.Container == trainer.ContainerPreflight && fault.Reason != podinfo.ReasonPreflightStartError
+}
+
+// restartWithoutExclusions returns the decision for an unschedulable attempt. It turns the exclusions into preferences.
+func restartWithoutExclusions(a *attempt) Decision {
+	history := a.history.DeepCopy()
+	history.Facts = trainer.AttemptFacts{}
+	history.NextAttemptTime = new(a.timestamp())
+	for _, node := range a.history.Nodes {
+		if node.Excluded {
+			node.Excluded = false
+			history.Nodes = moveToEnd(history.Nodes, node)
+		}
+	}
+
+	const reason = string(trainer.CategoryUnschedulable)
+	message := fmt.Sprintf("the pods were unschedulable for %.0f minutes, so these nodes are no longer excluded: %s",
+		exclusionTimeout.Minutes(), strings.Join(trainjob.ExcludedNodes(&a.history), ", "))
+	cause := newFailure(a, trainer.CategoryUnschedulable, reason, textutil.FirstLine(message))
+
+	return Decision{Action: ActionRestart, Rule: reason, LastFailure: &cause, Recovery: history}
+}

@@ -1,0 +1,102 @@
+package recovery
+
+import (
+	"fmt"
+
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+const outOfServiceHint = "If the node is powered off, an administrator can taint it with node.kubernetes.io/out-of-service."
+
+// findWarning returns the status.blockedBy for a pod that the TrainJob is waiting for, or nil. The first match applies.
+func findWarning(a *attempt, facts trainer.AttemptFacts, failures []failure) *trainer.Blocker {
+	// With a backoffLimit, these situations end the attempt.
+	if !a.restartable {
+		if warning := warnOfInterruption(a, facts, failures); warning != nil {
+			return warning
+		}
+		if pod := lastLostPod(a, a.failedJobs()); pod != nil {
+			return newWarning(a, trainer.ReasonPodStuckTerminating, pod.Name, fmt.Sprintf(
+				"A Job has failed, and is waiting for %s to terminate. %s A TrainJob with a backoffLimit does not wait.",
+				describePod(pod), outOfServiceHint))
+		}
+		if pod := lingeringFailedPod(a); pod != nil {
+			return warnOfLingeringPod(a, pod)
+		}
+	}
+
+	isUnreachable := func(pod *podinfo.Pod) bool {
+		return pod.NodeNotReady() && !pod.Terminated && pod.DeletionTimestamp == nil
+	}
+	if pod := first(a.pods, isUnreachable); pod != nil {
+		return newWarning(a, trainer.ReasonNodeUnreachable, pod.Name, fmt.Sprintf(
+			"Node %q of pod %q has stopped responding. Unless the node recovers, Kubernetes evicts the pod when its toleration expires.",
+			pod.Node, pod.Name))
+	}
+
+	if pod := lostPodNotReplaced(a); pod != nil {
+		return newWarning(a, trainer.ReasonPodStuckTerminating, pod.Name, fmt.Sprintf(
+			"A Job with podReplacementPolicy: Failed is waiting for %s to terminate. %s", describePod(pod), outOfServiceHint))
+	}
+
+	hidesSuccess := func(pod *podinfo.Pod) bool { return pod.Lingering.ExitCode == 0 && a.hasPassed(lingerDeadline(pod)) }
+	if pod := first(lingeringPods(a), hidesSuccess); pod != nil {
+		return warnOfLingeringPod(a, pod)
+	}
+
+	return nil
+}
+
+// warnOfInterruption returns a warning if a Job counts a needed pod as succeeded, although the pod exited with code 0 only
+// because it was stopped. Otherwise, it returns nil.
+func warnOfInterruption(a *attempt, facts trainer.AttemptFacts, failures []failure) *trainer.Blocker {
+	if !facts.Doomed {
+		return nil
+	}
+
+	unexplainedSuccesses := map[string]int32{}
+	for _, job := range a.jobs {
+		if a.needed[job.Member] || a.elastic {
+			unexplainedSuccesses[job.ReplicatedJob] += job.Succeeded
+		}
+	}
+	for name, count := range a.counts.Succeeded {
+		unexplainedSuccesses[name] -= count
+	}
+
+	for _, f := range failures {
+		if f.Attempt == a.number && ptr.Deref(f.ExitCode, 1) == 0 && unexplainedSuccesses[f.ReplicatedJob] > 0 {
+			return newWarning(a, trainer.ReasonPodInterrupted, f.Pod, fmt.Sprintf(
+				"%s was stopped (%s), but its Job counts it as succeeded, so training is incomplete. "+
+					"Set backoffLimit to restart automatically, or exit with a non-zero code on SIGTERM.",
+				textutil.Capitalize(trainjob.DescribePod(f.Failure)), f.Reason))
+		}
+	}
+
+	return nil
+}
+
+func warnOfLingeringPod(a *attempt, pod *podinfo.Pod) *trainer.Blocker {
+	return newWarning(a, trainer.ReasonSidecarRunning, pod.Name, fmt.Sprintf(
+		"The training container of %s exited with code %d, and the TrainJob is waiting for container %q to exit. "+
+			"To stop that container automatically, make it an init container with restartPolicy: Always.",
+		describePod(pod), pod.Lingering.ExitCode, pod.Lingering.Container))
+}
+
+// newWarning returns a status.blockedBy. If the status already has the warning, it keeps its time.
+func newWarning(a *attempt, reason, pod, message string) *trainer.Blocker {
+	if current := ptr.Deref(a.status.BlockedBy, trainer.Blocker{}); current.Name == pod && current.Message == message {
+		return &current
+	}
+
+	return &trainer.Blocker{Reason: reason, Kind: trainer.BlockerKindPod, Name: pod, Message: message, Time: a.timestamp()}
+}
+
+func describePod(pod *podinfo.Pod) string {
+	return trainjob.DescribePod(pod.Identify(trainer.Failure{}))
+}
