@@ -70,6 +70,7 @@ func TestGetPodFailure(t *testing.T) {
 		metadata, spec, status string
 		preflight              *Report
 		want                   *trainer.Failure
+		exitError              *trainer.Failure
 	}{
 		"running":   {status: `phase: Running`},
 		"succeeded": {status: `phase: Succeeded, ` + exited(0, 5, "")},
@@ -116,19 +117,22 @@ func TestGetPodFailure(t *testing.T) {
 			want:   inProcess(5, exit("node", 1, failure("Error", "text", 5))),
 		},
 		"exception before a deletion, and exit after it": {
-			metadata: deletedAt10,
-			status:   exited(1, 20, hookResult(exception, 4)),
-			want:     inProcess(5, exit("node", 1, failure("Error", "text", 4))),
+			metadata:  deletedAt10,
+			status:    exited(1, 20, hookResult(exception, 4)),
+			want:      exit("node", 1, disruption("Deleted", "", 10)),
+			exitError: inProcess(5, exit("node", 1, failure("Error", "text", 4))),
 		},
 		"exception after a deletion": {
-			metadata: deletedAt10,
-			status:   exited(1, 20, hookResult(exception, 11)),
-			want:     exit("node", 1, disruption("Deleted", "", 10)),
+			metadata:  deletedAt10,
+			status:    exited(1, 20, hookResult(exception, 11)),
+			exitError: inProcess(5, exit("node", 1, failure("Error", "text", 11))),
+			want:      exit("node", 1, disruption("Deleted", "", 10)),
 		},
 		"diagnosis that was not final when the pod was deleted": {
-			metadata: deletedAt10,
-			status:   exited(1, 20, `message: "trainjob-hook/v1 {\"kind\": \"Hang\"}"`),
-			want:     exit("node", 1, disruption("Deleted", "", 10)),
+			metadata:  deletedAt10,
+			status:    exited(1, 20, `message: "trainjob-hook/v1 {\"kind\": \"Hang\"}"`),
+			exitError: categorized(trainer.CategoryStall)("NoProgress", "", 20),
+			want:      exit("node", 1, disruption("Deleted", "", 10)),
 		},
 		"rendezvous closed by a failed peer": {
 			status: exited(1, 5, "message: "+closed),
@@ -158,19 +162,18 @@ func TestGetPodFailure(t *testing.T) {
 			want:     disruption("Evicted", "why", 10),
 		},
 		"evicted and exited with code 0": {
-			metadata: removedAt13,
+			metadata: deletedAt10,
 			status:   `phase: Succeeded, ` + disrupted("EvictionByEvictionAPI", "") + `, ` + exited(0, 12, ""),
 			want:     exit("node", 0, disruption("Evicted", "why", 10)),
 		},
 		"evicted after it succeeded": {
-			metadata: deletedAt10,
+			metadata: removedAt13,
 			status:   `phase: Succeeded, ` + disrupted("EvictionByEvictionAPI", "") + `, ` + exited(0, 9, ""),
 		},
 		"evicted after it crashed": {
 			metadata: removedAt13,
 			spec:     never,
-			status:   disrupted("EvictionByEvictionAPI", "") + `, ` + exited(1, 9, ""),
-			want:     exit("node", 1, failure("Error", "", 9)),
+			status:   `phase: Failed, ` + disrupted("EvictionByEvictionAPI", "") + `, ` + exited(1, 9, ""),
 		},
 		"evicted after a restart in place": {
 			metadata: deletedAt10,
@@ -229,11 +232,19 @@ func TestGetPodFailure(t *testing.T) {
 			metadata: deletedAt10, spec: never, status: exited(143, 12, ""), want: exit("node", 143, disruption("Deleted", "", 10)),
 		},
 		"deleted and removed afterwards": {metadata: removedAt13, spec: never, status: `phase: Failed, ` + exited(143, 12, "")},
-		"deleted after it crashed":       {metadata: deletedAt10, spec: never, status: exited(1, 9, ""), want: exit("node", 1, failure("Error", "", 9))},
+		"deleted before its crash was reported": {
+			metadata: deletedAt10, spec: never, status: exited(1, 9, `message: "ValueError: x"`),
+			want:      exit("node", 1, disruption("Deleted", "", 10)),
+			exitError: exit("node", 1, failure("Error", "ValueError: x", 9)),
+		},
+		"deleted while its container was being created": {
+			metadata: deletedAt10, status: exited(128, 11, "reason: StartError"), want: exit("node", 128, disruption("Deleted", "", 10)),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := getPodFailure(parse[corev1.Pod](t, `{metadata: {`+tc.metadata+`}, spec: {`+tc.spec+`}, status: {`+tc.status+`}}`), tc.preflight)
+			got, exitError := getPodFailure(parse[corev1.Pod](t, `{metadata: {`+tc.metadata+`}, spec: {`+tc.spec+`}, status: {`+tc.status+`}}`), tc.preflight)
 			expectEqual(t, "failure", tc.want, got)
+			expectEqual(t, "exit error", tc.exitError, exitError)
 		})
 	}
 }

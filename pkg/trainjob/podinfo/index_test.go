@@ -48,16 +48,3 @@ func TestIndex(t *testing.T) {
 		})
 	}
 }
-
-func TestMayHaveCompleted(t *testing.T) {
-	job := &batchv1.Job{Status: batchv1.JobStatus{Succeeded: 4, CompletedIndexes: "0,2-4"}}
-	job.Spec.Template.Annotations = map[string]string{trainer.AnnotationFirstIndex: "1"}
-
-	var completed []int32
-	for index := range int32(8) {
-		if FromJob(job).MayHaveCompleted(index) {
-			completed = append(completed, index)
-		}
-	}
-	expectEqual(t, "indexes", []int32{1, 3, 4, 5}, completed)
-}

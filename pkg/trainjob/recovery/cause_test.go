@@ -2,7 +2,6 @@ package recovery_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -48,16 +47,16 @@ func TestOwnErrors(t *testing.T) {
 			want: "Restart Disruption/Evicted p1",
 		},
 		"an exception well before an eviction": {
-			now: 110, opts: with(pod("p1", evicted(100)), pod("p0", raised(94, 102)), failedAt(100)), want: exception,
+			now: 110, opts: with(pod("p1", evicted(100)), pod("p0", raised(94, 102)), failedAt(100)), want: "Restart Disruption/Evicted p1",
 		},
 		"an exception that was recorded before an eviction": {
-			now: 110, opts: with(pod("p0", raised(104, 104)), recorded(99), pod("p1", evicted(100)), failedAt(100)), want: exception,
+			now: 110, opts: with(pod("p0", raised(104, 104)), recorded(99), pod("p1", evicted(100)), failedAt(100)), want: "Restart Disruption/Evicted p1",
 		},
 		"an exception that failed the Job before an eviction": {
-			now: 110, opts: with(pod("p0", raised(104, 104)), failedAt(99), pod("p1", evicted(100))), want: exception,
+			now: 110, opts: with(pod("p0", raised(104, 104)), jobFailing(99), pod("p1", evicted(100)), failedAt(99)), want: "Restart Disruption/Evicted p1",
 		},
 		"a pod is evicted while it exits after an exception": {
-			now: 120, opts: with(pod("p0", evicted(100), raised(90, 110)), failedAt(100)), want: exception,
+			now: 120, opts: with(pod("p0", evicted(100), raised(90, 110)), failedAt(100)), want: "Restart Disruption/Evicted p0",
 		},
 		"the Job deletes a pod that exits slowly on a node whose clock is ahead": {
 			now: 130,
@@ -78,32 +77,32 @@ func TestOwnErrors(t *testing.T) {
 			now: 110,
 			opts: with(pod("p0", raised(80, 80)), pod("p1", evicted(100), exited(0, 101)), recorded(101), removed("p1"),
 				succeededPods("node", 1)),
-			want: exception,
+			want: "Restart Disruption/Evicted p1",
 		},
 
-		"elastic: a disruption explains an exception for two minutes after its pod stopped": {
-			now:  250,
-			opts: with(elastic, pod("p1", evicted(100), exited(143, 130)), recorded(130), removed("p1"), pod("p0", raised(250, 250))),
+		"elastic: a disruption explains an exception for two minutes": {
+			now:  220,
+			opts: with(elastic, pod("p1", evicted(100), exited(143, 130)), recorded(130), removed("p1"), pod("p0", raised(220, 220))),
 			want: "Restart Disruption/Evicted p1",
 		},
 		"elastic: a disruption does not explain a later exception": {
-			now:  251,
-			opts: with(elastic, pod("p1", evicted(100), exited(143, 130)), recorded(130), removed("p1"), pod("p0", raised(251, 251))),
-			want: exception,
+			now:  221,
+			opts: with(elastic, pod("p1", evicted(100), exited(143, 130)), recorded(130), removed("p1"), pod("p0", raised(221, 221))),
+			want: "Restart Error/Error p0",
 		},
-		"elastic: a dead node explains an exception for two minutes after its pod was lost": {
-			now:  280,
-			opts: with(elastic, pod("p1", unreachable, evicted(120)), pod("p0", raised(280, 280))),
+		"elastic: a dead node explains an exception for two minutes": {
+			now:  240,
+			opts: with(elastic, pod("p1", unreachable, evicted(120)), pod("p0", raised(240, 240))),
 			want: "Restart Disruption/NodeLost p1",
 		},
 		"elastic: a dead node does not explain a later exception": {
-			now: 281, opts: with(elastic, pod("p1", unreachable, evicted(120)), pod("p0", raised(281, 281))), want: exception,
+			now: 281, opts: with(elastic, pod("p1", unreachable, evicted(120)), pod("p0", raised(281, 281))), want: "Restart Error/Error p0",
 		},
 		"elastic: the second of two disruptions explains an exception": {
 			now: 910,
 			opts: with(elastic, parallelism(3), pod("p1", evicted(100)), recorded(100), removed("p1"),
 				pod("p2", evicted(900)), recorded(900), removed("p2"), pod("p0", raised(910, 910))),
-			want: "Restart Disruption/Evicted p1",
+			want: "Restart Disruption/Evicted p2",
 		},
 		"elastic: a disruption is not forgotten with a later one whose pod has been replaced": {
 			now: 150,
@@ -111,22 +110,22 @@ func TestOwnErrors(t *testing.T) {
 				pod("p2b"), recorded(120), recorded(130), pod("p0", raised(150, 150))),
 			want: "Restart Disruption/Evicted p1",
 		},
-		"elastic: it is forgotten once its own pod has been replaced": {
+		"elastic: a disruption is not forgotten once its own pod has been replaced": {
 			now: 150,
 			opts: with(elastic, parallelism(3), pod("p1", evicted(100)), pod("p2", evicted(110)), recorded(110), removed("p1", "p2"),
 				pod("p2b"), recorded(120), pod("p1b"), recorded(130), removed("p1b"), pod("p0", raised(150, 150))),
-			want: exception,
+			want: "Restart Disruption/Evicted p1",
 		},
 		"elastic: an eviction is not counted because of an exception that training survived": {
 			now:  900,
-			opts: with(elastic, pod("p1", raised(100, 100)), recorded(100), pod("p0", evicted(900))),
+			opts: with(elastic, pod("p1", raised(100, 100)), recorded(100), pod("p0", evicted(900), exited(143, 900))),
 			want: "Restart Disruption/Evicted p0",
 		},
 		"elastic: an exception that training survived does not hide the one that ends it": {
 			now: 900, opts: with(elastic, pod("p1", raised(100, 100)), recorded(100), pod("p0", raised(900, 900))), want: exception,
 		},
 		"elastic: a node fault that training survived does not hide an exception": {
-			now: 221, opts: with(elastic, pod("p1", failedWith(eccError, 100)), recorded(100), pod("p0", raised(221, 221))), want: exception,
+			now: 221, opts: with(elastic, pod("p1", failedWith(eccError, 100)), recorded(100), pod("p0", raised(221, 221))), want: "Restart Error/Error p0",
 		},
 		"elastic: a recent node fault precedes an exception": {
 			now:  220,
@@ -142,32 +141,19 @@ func TestOwnErrors(t *testing.T) {
 }
 
 func TestWaitingPodTakesTheNodeOfItsPeer(t *testing.T) {
-	timeout := failedWith("torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined.", 900)
-
-	for scheduledAt, want := range map[int]string{
-		5:   "Restart Error/PeerFailed p0",
-		900: "Restart SuspectedDisruption/PodNotStarted p1",
-		901: "Restart SuspectedDisruption/PodNotStarted p1",
-	} {
-		scheduled := func(pod *corev1.Pod) {
-			pod.Status.Conditions = append(pod.Status.Conditions, corev1.PodCondition{
-				Type:               corev1.PodScheduled,
-				Status:             corev1.ConditionTrue,
-				LastTransitionTime: timeAt(scheduledAt),
-			})
-		}
-		w := newWorld(secondAttempt, pod("p0", timeout), jobFailing(902),
-			pod("p1", deleted(902), exited(143, 903), scheduled), removed("p1"), recorded(903), failedAt(902))
-
-		if got := describe(w, w.decide(904)); !strings.HasPrefix(got, want) {
-			t.Errorf("scheduled at second %d: got %q, want %q", scheduledAt, got, want)
-		}
+	startedAt := func(second int) []option {
+		return with(secondAttempt, pod("p0", timedOut), recorded(901), jobFailing(902),
+			pod("p1", deleted(902), exited(143, 903), ranSince(second)), removed("p1"), recorded(903), failedAt(902))
 	}
+	runCases(t, map[string]testCase{
+		"it ran all along":    {now: 904, opts: startedAt(5), want: "Restart Error/PeerFailed p0 counted"},
+		"it starts at once":   {now: 904, opts: startedAt(900), want: "Restart SuspectedDisruption/PodNotStarted p1"},
+		"its clock is behind": {now: 904, opts: startedAt(895), want: "Restart SuspectedDisruption/PodNotStarted p1"},
+	})
 }
 
 func TestSuspectedDisruptions(t *testing.T) {
 	const suspected = "Restart SuspectedDisruption/PodNotStarted p1"
-	timeout := failedWith("torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined.", 900)
 	waitedInVain := func(opts ...option) []option {
 		return append(opts, pod("p1", unscheduled, deletionConfirmed(901)), removed("p1"), recorded(901), failedAt(901))
 	}
@@ -178,43 +164,46 @@ func TestSuspectedDisruptions(t *testing.T) {
 	}
 	runCases(t, map[string]testCase{
 		"the rendezvous times out while a pod waits for a node": {
-			now: 905, opts: waitedInVain(secondAttempt, pod("p0", timeout)), want: suspected,
+			now: 905, opts: waitedInVain(secondAttempt, pod("p0", timedOut)), want: suspected,
 		},
 		"an unknown error while a pod waits for a node": {
-			now: 905, opts: waitedInVain(secondAttempt, pod("p0", exited(1, 900))), want: suspected,
+			now: 905, opts: waitedInVain(secondAttempt, pod("p0", exited(1, 900), ranSince(5))), want: suspected,
 		},
-		"the sixteenth": {now: 905, opts: waitedInVain(secondAttempt, earlier(15), pod("p0", timeout)), want: suspected},
+		"the sixteenth": {now: 905, opts: waitedInVain(secondAttempt, earlier(15), pod("p0", timedOut)), want: suspected},
 		"the seventeenth": {
-			now: 905, opts: waitedInVain(secondAttempt, earlier(16), pod("p0", timeout)), want: suspected + " counted",
+			now: 905, opts: waitedInVain(secondAttempt, earlier(16), pod("p0", timedOut)), want: suspected + " counted",
 		},
 		"no attempt has been Running": {
-			now: 905, opts: waitedInVain(secondAttempt, neverReady, pod("p0", timeout)), want: "Restart Error/PeerFailed p0 counted",
+			now: 905, opts: waitedInVain(secondAttempt, neverReady, pod("p0", timedOut)), want: suspected,
 		},
 		"only this attempt has been Running, since the second of its creation": {
-			now: 905, opts: waitedInVain(secondAttempt, runningAtOnce, pod("p0", timeout)), want: "Restart Error/PeerFailed p0 counted",
+			now: 905, opts: waitedInVain(secondAttempt, runningAtOnce, pod("p0", timedOut)), want: "Restart Error/PeerFailed p0 counted",
 		},
-		"an exception": {now: 905, opts: waitedInVain(secondAttempt, pod("p0", raised(900, 900))), want: "Restart Error/Error p0 counted"},
+		"an exception": {now: 905, opts: waitedInVain(secondAttempt, pod("p0", raised(900, 900), ranSince(5))), want: "Restart Error/Error p0 counted"},
 		"a node fault": {
 			now: 905, opts: waitedInVain(secondAttempt, pod("p0", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p0",
 		},
 		"a container that cannot start": {
 			now: 905, opts: waitedInVain(secondAttempt, pod("p0", cannotStart)), want: "Restart Error/StartError p0 counted",
 		},
+		"an error at once, while a pod is starting": {
+			now: 905, opts: waitedInVain(secondAttempt, pod("p0", exited(1, 900), ranSince(899))), want: "Restart Error/Error p0 counted",
+		},
 		"a waiting pod alone is no failure": {now: 905, opts: with(secondAttempt, pod("p1", unscheduled)), want: "None"},
 		"a suspension deletes a waiting pod": {
 			now: 905, opts: with(secondAttempt, suspended, pod("p1", unscheduled, deletionConfirmed(901))), want: "None",
 		},
 		"elastic: below minNodes": {
-			now: 900, opts: with(secondAttempt, elastic, minNodes(2), pod("p1", unscheduled), pod("p0", timeout)), want: suspected,
+			now: 900, opts: with(secondAttempt, elastic, minNodes(2), pod("p1", unscheduled), pod("p0", timedOut)), want: suspected,
 		},
 		"elastic: training does not need the waiting pod": {
 			now:  900,
-			opts: with(secondAttempt, elastic, pod("p1", unscheduled), pod("p0", exited(1, 900))),
+			opts: with(elastic, pod("p1", unscheduled), pod("p0", exited(1, 900), ranSince(5))),
 			want: "Restart Error/Error p0 counted",
 		},
 		"elastic: a replacement does not explain the error of its predecessor": {
 			now:  915,
-			opts: with(secondAttempt, elastic, pod("p0", exited(1, 900)), pod("p0b", unscheduled)),
+			opts: with(secondAttempt, elastic, pod("p0", exited(1, 900), ranSince(5)), pod("p0b", unscheduled)),
 			want: "Restart Error/Error p0 counted",
 		},
 	})

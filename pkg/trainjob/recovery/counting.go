@@ -84,7 +84,7 @@ func matchRule(a *attempt, facts trainer.AttemptFacts, faults []*trainer.Failure
 
 // rendezvousWasStopped reports whether index 0 of an elastic TrainJob was stopped. Had it failed by itself, its pod would remain.
 func rendezvousWasStopped(a *attempt, facts trainer.AttemptFacts) bool {
-	failed := slices.ContainsFunc(a.pods, func(pod *podinfo.Pod) bool { return a.hostsRendezvous(pod) && failedByItself(pod) })
+	failed := slices.ContainsFunc(a.versions, func(pod *podinfo.Pod) bool { return a.hostsRendezvous(pod) && failedByItself(pod) })
 
 	return facts.Doomed && !failed
 }

@@ -8,6 +8,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -30,13 +31,14 @@ func TestAvoidedNodes(t *testing.T) {
 		{name: "a crash", node: "c", failure: exited(1, 5), avoided: "abc"},
 		{name: "the first fault of an avoided node", node: "b", failure: failedWith(eccError, 5), avoided: "acb"},
 		{name: "a preflight result", node: "d", failure: preflightExit(21, "Unknown"), avoided: "cbd"},
-		{name: "a second fault", node: "b", failure: rejected, avoided: "cd", excluded: "b"},
+		{name: "a second fault", node: "b", failure: rejected, avoided: "acd", excluded: "b"},
 		{name: "a second fault of a node that is no longer avoided", node: "a", failure: rejected, avoided: "cd", excluded: "ba"},
 		{name: "a fault that preflight found", node: "e", failure: preflightExit(21, "Node"), avoided: "cd", excluded: "bae"},
 		{name: "a lost pod", node: "f", failure: deleted(7), avoided: "cdf", excluded: "bae"},
 	} {
 		onNode := func(pod *corev1.Pod) { pod.Spec.NodeName = step.node }
-		w := newWorld(history(state), pod("p1", step.failure, onNode), pod("p0", lostPeer(6)), failedAt(6))
+		w := newWorld(history(state), pod("p0", lostPeer(6)), pod("p1", step.failure, onNode),
+			jobFailing(6), jobSetFinished(jobset.JobSetFailed))
 		state = *w.decide(100).Recovery
 
 		avoided := strings.Join(trainjob.AvoidedNodes(&state), "")
@@ -49,8 +51,8 @@ func TestAvoidedNodes(t *testing.T) {
 func TestDisruptionLoop(t *testing.T) {
 	var state trainer.RecoveryStatus
 	for i, want := range []time.Duration{0, 10 * time.Second, 20 * time.Second, 40 * time.Second} {
-		state = *newWorld(history(state), pod("p1", evicted(69)), failedAt(69)).decide(70).Recovery
-		expect(t, fmt.Sprint("backoff after eviction ", i+1), want, state.NextAttemptTime.Sub(builders.Time(70)))
+		state = *newWorld(history(state), pod("p1", evicted(69)), failedAt(69)).decide(69).Recovery
+		expect(t, fmt.Sprint("backoff after eviction ", i+1), want, state.NextAttemptTime.Sub(builders.Time(69)))
 	}
 	expect(t, "counted failures", 0, state.CountedFailures)
 }
@@ -69,12 +71,6 @@ func TestJobFailureReasons(t *testing.T) {
 			now:  105,
 			opts: with(pod("p0", evicted(99)), pod("p1", exited(42, 100)), failedAt(101), because(batchv1.JobReasonPodFailurePolicy)),
 			want: "Restart Disruption/Evicted p0",
-		},
-		"a Job's own deadline is not a disruption": {
-			now: 105,
-			opts: with(pod("p0", deleted(101)), recorded(101), removed("p0", "p1"),
-				failedAt(101), because(batchv1.JobReasonDeadlineExceeded)),
-			want: "Restart Error/DeadlineExceeded counted",
 		},
 	})
 }

@@ -26,6 +26,7 @@ func expect[T any](t *testing.T, what string, want, got T) {
 
 func TestEnding(t *testing.T) {
 	completed := jobSetFinished(jobset.JobSetCompleted)
+	waitsForTermination := editJob("node", func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) })
 	runCases(t, map[string]testCase{
 		"healthy": {now: 9999, want: "None"},
 		"a crash does not end the attempt before the Job has failed": {
@@ -64,15 +65,14 @@ func TestEnding(t *testing.T) {
 			want: "None Disruption/NodeLost p1", warning: "out-of-service",
 		},
 		"a Job with podReplacementPolicy Failed waits for a lost pod": {
-			now: 999,
-			opts: with(pod("p1", unreachable, evicted(100)),
-				editJob("node", func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) })),
+			now:  999,
+			opts: with(waitsForTermination, pod("p1", unreachable, evicted(100))),
 			want: "None Disruption/NodeLost p1", warning: "out-of-service",
 		},
 		"a Job with retries replaces a lost pod": {now: 999, opts: with(pod("p1", unreachable, evicted(100))), want: "None Disruption/NodeLost p1"},
 
 		"an evicted pod exits with code 0 and is counted as failed": {
-			now: 125, opts: with(pod("p1", evicted(100), exited(0, 120))), want: "None Disruption/Evicted p1",
+			now: 125, opts: with(pod("p1", evicted(100), exited(0, 120))), want: "Restart Disruption/Evicted p1",
 		},
 		"an evicted pod exits with code 0 and is counted as succeeded": {
 			now: 102, opts: with(pod("p1", evicted(100), exited(0, 100)), succeededPods("node", 1)), want: "Restart Disruption/Evicted p1",
@@ -99,12 +99,12 @@ func TestEnding(t *testing.T) {
 		},
 		"an evicted pod is counted as succeeded after it was removed": {
 			now:  102,
-			opts: with(pod("p1", evicted(100)), recorded(100), removed("p1"), succeededPods("node", 1)),
+			opts: with(waitsForTermination, pod("p1", evicted(100)), recorded(100), removed("p1"), succeededPods("node", 1)),
 			want: "Restart Disruption/Evicted p1",
 		},
 		"the success of another pod is not an interruption": {
 			now:  125,
-			opts: with(pod("p0", exited(0, 50)), succeededPods("node", 1), pod("p1", evicted(100), exited(0, 120))),
+			opts: with(pod("p0", exited(0, 50)), succeededPods("node", 1), pod("p1", evicted(100), exited(143, 120))),
 			want: "None Disruption/Evicted p1",
 		},
 		"the JobSet completes after a node shutdown": {
@@ -116,17 +116,18 @@ func TestEnding(t *testing.T) {
 			now: 105, opts: with(pod("p1", exited(0, 100), nodePressure(102)), succeededPods("node", 1)), want: "Restart Error/Evicted p1 counted",
 		},
 		"a drain evicts pods that have succeeded": {
-			now:  105,
-			opts: with(pod("p0", exited(0, 90), evicted(100)), pod("p1", exited(0, 90), evicted(100)), succeededPods("node", 2), completed),
+			now: 105,
+			opts: with(pod("p0", exited(0, 90), evicted(100), deletionConfirmed(100)), pod("p1", exited(0, 90), evicted(100), deletionConfirmed(100)),
+				succeededPods("node", 2), completed),
 			want: "None",
 		},
 		"an MPI worker exits with code 0 on eviction": {
-			now: 102, opts: with(mpi, pod("p1", evicted(100), exited(0, 100)), succeededPods("node", 1)), want: "None Disruption/Evicted p1",
+			now: 102, opts: with(mpi, pod("p1", evicted(100), exited(0, 100)), succeededPods("node", 1)), want: "Restart Disruption/Evicted p1",
 		},
 		"an MPI launcher is evicted after a worker": {
 			now:  105,
-			opts: with(mpi, pod("p1", evicted(99)), pod("l", evicted(100)), recorded(100), removed("l"), succeededPods("launcher", 1), completed),
-			want: "Restart Disruption/Evicted l",
+			opts: with(mpi, pod("p1", evicted(99)), pod("l", evicted(100)), recorded(100), removed("l", "p0", "p1"), succeededPods("launcher", 1), completed),
+			want: "Restart Disruption/Evicted p1",
 		},
 		"a Job with its own success policy deletes its remaining pods": {
 			now: 105,
@@ -135,20 +136,20 @@ func TestEnding(t *testing.T) {
 			want: "None",
 		},
 
-		"another container gets 30 seconds to exit": {
-			now: 129, opts: with(pod("p1", secondContainer, exited(137, 100))), want: "None Error/Error p1", requeue: 1,
+		"another container gets 90 seconds to exit": {
+			now: 189, opts: with(pod("p1", secondContainer, exited(137, 100))), want: "None Error/Error p1", requeue: 1,
 		},
-		"another container hides a crash": {now: 130, opts: with(pod("p1", secondContainer, exited(137, 100))), want: "Restart Error/Error p1 counted"},
+		"another container hides a crash": {now: 190, opts: with(pod("p1", secondContainer, exited(137, 100))), want: "Restart Error/Error p1 counted"},
 		"another container hides a crash while the Job replaces a pod that failed later": {
-			now:  130,
+			now:  190,
 			opts: with(elastic, pod("p0", secondContainer, exited(1, 100)), pod("p1", lostPeer(102)), pod("p1b"), recorded(115)),
 			want: "Restart Error/Error p0 counted",
 		},
 		"another container hides a crash without a backoffLimit": {
-			now: 130, opts: with(handsOff, pod("p1", secondContainer, exited(137, 100))), want: "None Error/Error p1", warning: `container "logger"`,
+			now: 190, opts: with(handsOff, pod("p1", secondContainer, exited(137, 100))), want: "None Error/Error p1", warning: `container "logger"`,
 		},
 		"another container hides a crash that the kubelet retries": {
-			now:  130,
+			now:  190,
 			opts: with(pod("p1", secondContainer, exited(1, 100), func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyOnFailure })),
 			want: "None Error/Error p1",
 		},
@@ -160,7 +161,7 @@ func TestEnding(t *testing.T) {
 
 		"elastic: index 1 fails":                {now: 999, opts: with(elastic, pod("p1", secondContainer, exited(1, 100))), want: "None Error/Error p1"},
 		"elastic: index 0 fails":                {now: 100, opts: with(elastic, pod("p0", exited(1, 100))), want: "Restart Error/Error p0 counted"},
-		"elastic: index 0 is deleted":           {now: 100, opts: with(elastic, pod("p0", deleted(100))), want: "Restart Disruption/Deleted p0"},
+		"elastic: index 0 is deleted":           {now: 100, opts: with(elastic, pod("p0", deleted(100), exited(143, 100))), want: "Restart Disruption/Deleted p0"},
 		"elastic: index 0 and no limit":         {now: 100, opts: with(handsOff, elastic, pod("p0", deleted(100))), want: "None Disruption/Deleted p0"},
 		"elastic: a suspension deletes index 0": {now: 100, opts: with(elastic, suspended, pod("p0", deleted(100))), want: "None"},
 		"elastic: index 0 was deleted before the Job was resumed": {
@@ -191,16 +192,15 @@ func TestEnding(t *testing.T) {
 			want: "Restart Disruption/Deleted p1",
 		},
 		"elastic: the Job may have deleted index 0 because of another failure": {
-			now: 100, opts: with(elastic, pod("p1", exited(1, 100)), pod("p0", deleted(100))), want: "None Disruption/Deleted p0", requeue: 5,
+			now: 100, opts: with(elastic, pod("p1", exited(1, 100)), pod("p0", deleted(100))), want: "None Disruption/Deleted p0", requeue: 60,
 		},
 		"elastic: index 0 is deleted while another pod awaits its replacement": {
-			now: 105, opts: with(elastic, pod("p1", exited(1, 50)), pod("p0", deleted(100))), want: "Restart Disruption/Deleted p0",
+			now: 105, opts: with(elastic, pod("p1", exited(1, 50)), pod("p0", deleted(100), exited(143, 100))), want: "Restart Disruption/Deleted p0",
 		},
 		"elastic: index 0 is interrupted before the first status write": {
 			now: 110,
-			opts: with(elastic, pod("p0", exited(0, 100), nodeShutdown(102)), succeededPods("node", 1), completed, func(w *world) {
+			opts: with(elastic, pod("p0", exited(0, 100), nodeShutdown(102)), removed("p1"), succeededPods("node", 1), completed, func(w *world) {
 				w.job.Status.Elastic = nil
-				w.jobSet.Annotations = map[string]string{trainjob.AnnotationElasticNodes: "1:4"}
 			}),
 			want: "Restart Disruption/NodeShutdown p0",
 		},
@@ -253,18 +253,16 @@ func TestCompletion(t *testing.T) {
 
 func TestFailedJobSetWaitsForOtherJobs(t *testing.T) {
 	launcherFailed := func(opts ...option) []option {
-		failed := func(w *world) { trainjob.JobSetFinishedCondition(w.jobSet).LastTransitionTime = timeAt(101) }
 		return append(with(mpi, removed("p0"), pod("l", exited(1, 100)), jobCondition("launcher", batchv1.JobFailed, 101),
-			jobSetFinished(jobset.JobSetFailed), failed), opts...)
+			jobSetFinished(jobset.JobSetFailed)), opts...)
 	}
 	runCases(t, map[string]testCase{
-		"the worker has not been deleted yet": {now: 101, opts: launcherFailed(), want: "None Error/Error l", requeue: 30},
-		"the worker is never deleted":         {now: 131, opts: launcherFailed(), want: "Restart Error/Error l counted"},
+		"the worker has not been deleted yet": {now: 101, opts: launcherFailed(), want: "None Error/Error l"},
 		"the worker is terminating":           {now: 140, opts: launcherFailed(pod("p1", deleted(102))), want: "None Error/Error l", requeue: 22},
 		"the worker has terminated": {
 			now: 104, opts: launcherFailed(pod("p1", deleted(102), exited(0, 103))), want: "Restart Error/Error l counted",
 		},
-		"the worker is lost": {now: 162, opts: launcherFailed(pod("p1", deleted(102))), want: "Restart SuspectedDisruption/PodLost p1"},
+		"the worker is lost": {now: 162, opts: launcherFailed(pod("p1", deleted(102))), want: "Restart Error/Error l"},
 		"the worker's node was shutting down": {
 			now: 105, opts: launcherFailed(pod("p1", deleted(102), exited(0, 99), nodeShutdown(104))), want: "Restart Disruption/NodeShutdown p1",
 		},
@@ -311,8 +309,8 @@ func TestCause(t *testing.T) {
 			want: "Restart Disruption/NodeLost p1",
 		},
 		"an unreachable worker explains the launcher's error": {
-			now:  105,
-			opts: with(mpi, pod("p1", unreachable), pod("l", exited(1, 100)), jobSetFinished(jobset.JobSetFailed)),
+			now:  161,
+			opts: with(mpi, pod("l", exited(1, 100)), pod("p1", unreachable, deleted(101)), removed("p0"), jobSetFinished(jobset.JobSetFailed)),
 			want: "Restart Disruption/NodeLost p1",
 		},
 		"another controller marks a pod as failed": {
@@ -346,31 +344,31 @@ func TestCause(t *testing.T) {
 			opts: with(onFailure, pod("p0", deleted(101)), pod("p1", deleted(101)), removed("p0"), removed("p1"), failedAt(101)),
 			want: "Restart Error/Error counted",
 		},
-		"a disruption is forgotten once the replacement is ready": {
+		"an old disruption whose pod has been replaced excuses the attempt": {
 			now: 205,
 			opts: with(pod("p1", exited(143, 50), nodeShutdown(52)), recorded(52), pod("p1b"), recorded(70),
 				pod("p0", exited(1, 200)), removed("p1b"), failedAt(201)),
-			want: "Restart Error/Error p0 counted",
+			want: "Restart Error/Error p0",
 		},
 		"a replaced pod on a lost node does not explain a later crash": {
-			now:  205,
-			opts: with(elastic, pod("p1", unreachable, evicted(50)), pod("p1b"), recorded(70), pod("p0", exited(1, 200))),
-			want: "Restart Error/Error p0 counted",
+			now:  305,
+			opts: with(elastic, pod("p1", unreachable, evicted(50)), pod("p1b"), recorded(70), pod("p0", exited(1, 300))),
+			want: "Restart Error/Error p0",
 		},
-		"a disruption is forgotten once a scale-down removes its rank": {
+		"an old disruption is not shown, but excuses the attempt": {
 			now: 200,
 			opts: with(elastic, pod("p1", evicted(50)), recorded(50), removed("p1"), pod("p0", exited(1, 200)),
 				func(w *world) { w.jobSet.Spec.ReplicatedJobs[0].Template.Spec.Parallelism = new(int32(1)) }),
-			want: "Restart Error/Error p0 counted",
+			want: "Restart Error/Error p0",
 		},
 		"the second eviction is reported": {
 			now:  200,
 			opts: with(handsOff, elastic, pod("p2", evicted(50)), recorded(50), removed("p2"), pod("p2b"), recorded(70), pod("p1", evicted(200))),
 			want: "None Disruption/Evicted p1",
 		},
-		"a failure before a resume is forgotten": {
+		"a deletion before a resume is no failure": {
 			now: 200,
-			opts: with(pod("p1", evicted(50)), status(func(s *trainer.TrainJobStatus) { s.ResumeTime = new(timeAt(150)) }),
+			opts: with(pod("p1", deleted(50)), status(func(s *trainer.TrainJobStatus) { s.ResumeTime = new(timeAt(150)) }),
 				editJob("node", func(job *batchv1.Job) { job.Status.StartTime = new(timeAt(151)) })),
 			want: "None",
 		},
@@ -386,10 +384,10 @@ func TestCause(t *testing.T) {
 			want: "None Error/Error p1",
 		},
 		"torchrun runs out of restarts after a scale-down": {
-			now: 100, opts: with(elastic, scaledDown, pod("p0", lostPeer(100))), want: "Restart Disruption/ScaledDown p0",
+			now: 100, opts: with(elastic, scaledDown, pod("p0", lostPeer(100))), want: "Restart Error/PeerFailed p0",
 		},
 		"an error long after a scale-down": {
-			now: 300, opts: with(elastic, scaledDown, pod("p0", lostPeer(300))), want: "Restart Error/PeerFailed p0 counted",
+			now: 300, opts: with(elastic, scaledDown, pod("p0", lostPeer(300))), want: "Restart Error/PeerFailed p0",
 		},
 	})
 }
@@ -443,7 +441,7 @@ func TestPolicy(t *testing.T) {
 		"preflight finds it on every node": {
 			now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Node"))), want: "Restart Preflight/CheckFailed p0",
 		},
-		"preflight blames another rank": {now: 9, opts: failure(pod("p0", blames("1")), pod("p1")), want: "Restart NodeFault/CheckFailed p1"},
+		"preflight blames another rank": {now: 9, opts: failure(pod("p0", blames("1")), pod("p1", deleted(6))), want: "Restart NodeFault/CheckFailed p1"},
 		"preflight blames a rank whose pod the Job has already removed": {
 			now:  9,
 			opts: failure(neverReady, pod("p0", blames("1")), pod("p1", deleted(6), exited(143, 7)), removed("p1")),

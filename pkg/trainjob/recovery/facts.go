@@ -95,7 +95,9 @@ func deletedFirst(a *attempt) []*podinfo.Pod {
 // onlyDeletionExplainsFailure reports whether the attempt cannot succeed, although no pod has failed by itself in a way that
 // would explain it. With restartPolicy Never, such a pod would remain.
 func onlyDeletionExplainsFailure(a *attempt, facts trainer.AttemptFacts) bool {
-	failedPods := filter(a.pods, func(pod *podinfo.Pod) bool { return failedByItself(pod) && !stepSucceeded(a, pod.ReplicatedJob) })
+	failedPods := filter(a.versions, func(pod *podinfo.Pod) bool {
+		return a.isCurrent(pod) && failedByItself(pod) && !stepSucceeded(a, pod.ReplicatedJob)
+	})
 	failedJobs := a.failedJobs()
 
 	switch {

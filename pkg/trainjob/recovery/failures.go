@@ -130,6 +130,7 @@ func listFinalFailures(a *attempt, facts trainer.AttemptFacts) []failure {
 	for _, pod := range unfinishedPods(a) {
 		if pod.NodeNotReady() {
 			f := newFailure(a, trainer.CategoryDisruption, trainer.FailureNodeLost, podinfo.MessageNodeLost)
+			f.Time = *pod.NodeNotReadySince
 			failures = append(failures, classify(pod.Identify(f)))
 		} else if pod.IsLost(a.Now) {
 			f := newFailure(a, trainer.CategorySuspectedDisruption, trainer.FailurePodLost, "the pod did not terminate after its grace period")

@@ -188,10 +188,13 @@ func neverReady(w *world) {
 	w.job.Status.FirstRunningTime = nil
 }
 
-// recorded writes the result of a decision at the given time to the status.
+// recorded writes the result of a decision at the given time to the status, unless it would end the attempt.
 func recorded(now int) option {
 	return func(w *world) {
 		d := w.decide(now)
+		if d.Action != recovery.ActionNone {
+			return // The controller has not synced yet.
+		}
 		w.job.Status.LastFailure = cmp.Or(d.LastFailure, w.job.Status.LastFailure)
 		w.job.Status.Recovery = cmp.Or(d.Recovery, w.job.Status.Recovery)
 		w.watched = nil
@@ -376,6 +379,13 @@ func parallelism(pods int32) option {
 const eccError = "RuntimeError: CUDA error: uncorrectable ECC error encountered"
 
 var (
+	// timedOut is the rendezvous timeout of a pod that has run since t=5s.
+	timedOut = exitedWith(corev1.ContainerStateTerminated{
+		ExitCode:   1,
+		StartedAt:  timeAt(5),
+		FinishedAt: timeAt(900),
+		Message:    "torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined.",
+	})
 	unscheduled = builders.MarkUnschedulable("0/2 nodes are available")
 	cannotStart = exitedWith(corev1.ContainerStateTerminated{ExitCode: 128, Reason: "StartError", FinishedAt: timeAt(5)})
 )

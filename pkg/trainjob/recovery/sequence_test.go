@@ -69,7 +69,7 @@ var sequences = map[string]sequence{
 			{104, failedAt(100)},
 		}
 	}},
-	"an exception, and then a drain of both nodes": {want: "Restart Error/Error p0 counted", steps: func(s0, s1 int) []step {
+	"an exception, and then a drain of both nodes": {want: "Restart Disruption/Evicted p1", steps: func(s0, s1 int) []step {
 		return []step{
 			{100, pod("p0", raised(100+s0, 100+s0))},
 			{100, pod("p1", deleted(100))}, {100, jobFailing(100)},
@@ -113,7 +113,7 @@ var sequences = map[string]sequence{
 		want:  "Restart SuspectedDisruption/PodNotStarted p1",
 		steps: func(s0, _ int) []step {
 			return []step{
-				{900, pod("p0", exited(1, 900+s0))},
+				{900, pod("p0", exited(1, 900+s0), ranSince(5+s0))},
 				{900, pod("p1", deletionConfirmed(900))}, {900, removed("p1")}, {900, jobFailing(900)},
 				{902, failedAt(900)},
 			}

@@ -86,7 +86,7 @@ func TestStall(t *testing.T) {
 		"pods not ready after progress stopped": {now: 185, opts: with(silent, pendingSince(180), unready), stall: "PodsNotReady since 100", want: unreadyPod},
 		"unready pods still report progress":    {now: 999, opts: with(pending, unready, lastReport(990)), requeue: 46},
 		"a container has exited with code 0": {
-			now: 999, opts: with(pending, pod("p1", secondContainer, exited(0, 990))), requeue: 21,
+			now: 999, opts: with(pending, pod("p1", secondContainer, exited(0, 990))), requeue: 81,
 		},
 		"an elastic TrainJob has minNodes":       {now: 9999, opts: with(elastic, pending, unready)},
 		"pods not ready without a deadline":      {now: 399, opts: with(pending, unready, noDeadline), requeue: 1},
@@ -99,7 +99,7 @@ func TestStall(t *testing.T) {
 			now: 160, opts: with(pending, pod("p0", exited(1, 98))), stall: "PodsNotReady since 100", want: "Restart Error/Error p0 counted",
 		},
 		"an old crash does not explain the stall": {
-			now: 160, opts: with(pending, pod("p0", exited(1, 20)), unready), stall: "PodsNotReady since 100", want: unreadyPod,
+			now: 260, opts: with(pendingSince(200), pod("p0", exited(1, 20)), unready), stall: "PodsNotReady since 200", want: unreadyPod,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

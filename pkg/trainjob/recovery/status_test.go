@@ -78,11 +78,11 @@ func TestSuccessIsFinal(t *testing.T) {
 }
 
 func TestInterruptedWorkerIsNotReady(t *testing.T) {
-	w := newWorld(mpi, progressDeadline, pod("p1", exited(0, 100), nodeShutdown(102)), succeededPods("node", 1))
+	w := newWorld(mpi, handsOff, progressDeadline, pod("p1", exited(0, 100), nodeShutdown(102)), succeededPods("node", 1))
 	builders.Jobs(builders.ReadyStatus("node"), builders.ReadyStatus("launcher"))(w.jobSet)
 
 	w.sync(200, nil)
 	expect(t, "state", trainer.TrainJobPending, w.job.Status.State)
 	expect(t, "decision before the deadline", "None Disruption/NodeShutdown p1", describe(w, w.decide(259)))
-	expect(t, "decision at the deadline", "Restart Disruption/NodeShutdown p1", describe(w, w.decide(260)))
+	expect(t, "decision at the deadline", "Fail ProgressDeadlineExceeded Disruption/NodeShutdown p1", describe(w, w.decide(260)))
 }

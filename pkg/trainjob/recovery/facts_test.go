@@ -1,0 +1,184 @@
+package recovery_test
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+func TestCorrectProgramIsNotCounted(t *testing.T) {
+	noRetries := func(w *world) { w.job.Spec.BackoffLimit = new(int32(0)) }
+	launcherSucceeded := with(pod("l", exited(0, 105)), succeededPods("launcher", 1), jobCondition("launcher", batchv1.JobComplete, 106),
+		removed("p0", "p1"), jobSetFinished(jobset.JobSetCompleted))
+
+	runCases(t, map[string]testCase{
+		"the first attempt times out while a pod is unschedulable": {
+			now:  905,
+			opts: with(noRetries, neverReady, pod("p0", timedOut), pod("p1", unscheduled, deletionConfirmed(901)), recorded(901), failedAt(901)),
+			want: "Restart SuspectedDisruption/PodNotStarted p1",
+		},
+		"a sidecar hides the survivor's exit until the dead node is marked": {
+			now:  140,
+			opts: with(noRetries, withoutRetries, pod("p0", secondContainer, lostPeer(50)), recorded(99), pod("p1", unreachable)),
+			want: "Restart Disruption/NodeLost p1",
+		},
+		"elastic: index 0 loses its peers after an evicted pod was replaced": {
+			now:  400,
+			opts: with(noRetries, elastic, pod("p1", evicted(100)), recorded(100), removed("p1"), pod("p1b"), recorded(120), pod("p0", lostPeer(400))),
+			want: "Restart Disruption/Evicted p1",
+		},
+		"elastic: index 0 is deleted after training has survived a crash": {
+			now:  400,
+			opts: with(noRetries, elastic, pod("p1", exited(1, 100)), recorded(100), pod("p0", deleted(399), exited(143, 400))),
+			want: "Restart Disruption/Deleted p0",
+		},
+		"all ranks exit with code 0 after an MPI worker is evicted, within one sync": {
+			now:  110,
+			opts: slices.Concat(with(noRetries, mpi, pod("p1", evicted(100))), launcherSucceeded),
+			want: "Restart Disruption/Evicted p1",
+		},
+		"all ranks exit with code 0 after an MPI worker is deleted": {
+			now:  110,
+			opts: slices.Concat(with(noRetries, mpi, pod("p1", deleted(100)), recorded(100)), launcherSucceeded),
+			want: "Restart Disruption/Deleted p1",
+		},
+		"a pod is evicted, exits with code 0 unobserved, and its Job has no retries": {
+			now:  110,
+			opts: with(noRetries, withoutRetries, pod("p1", evicted(100)), recorded(100), removed("p1"), succeededPods("node", 1)),
+			want: "Restart Disruption/Evicted p1",
+		},
+		"someone deletes the Job": {
+			now: 110,
+			opts: with(noRetries, withoutRetries, func(w *world) { w.jobs = nil }, pod("p0", deleted(100)), pod("p1", deleted(100)),
+				recorded(100), removed("p0", "p1")),
+			want: "Restart Disruption/Deleted",
+		},
+	})
+}
+
+func TestOrderOfDeletionAndFailure(t *testing.T) {
+	crash := pod("p0", exited(1, 100))
+	deletion := pod("p1", deleted(101), exited(143, 101))
+
+	runCases(t, map[string]testCase{
+		"the watch delivers the crash first": {now: 105, opts: with(crash, deletion, failedAt(102)), want: "Restart Error/Error p0 counted"},
+		"the watch delivers the deletion first, whatever the clocks show": {
+			now: 105, opts: with(deletion, crash, failedAt(102)), want: "Restart Disruption/Deleted p1",
+		},
+		"a list has no order": {now: 105, opts: with(deletion, crash, unwatched, failedAt(102)), want: "Restart Error/Error p0 counted"},
+		"a listed deletion precedes a later crash": {
+			now: 105, opts: with(deletion, unwatched, recorded(101), crash, failedAt(102)), want: "Restart Disruption/Deleted p1",
+		},
+		"the status remembers a crash whose pod is gone": {
+			now: 105, opts: with(crash, recorded(100), removed("p0"), deletion, failedAt(102)), want: "Restart Error/Error p0 counted",
+		},
+	})
+}
+
+func TestOrderOfJobsAndPodsDoesNotMatter(t *testing.T) {
+	w := newWorld(mpi, parallelism(6),
+		pod("p0", exited(1, 100)), pod("p1", exited(1, 100)), pod("p2", deleted(101), exited(143, 101)), pod("p3", lostPeer(99)),
+		pod("p4", failedWith(eccError, 100)), pod("p5", failedWith(eccError, 100)), pod("l", exited(1, 100)), unwatched,
+		jobCondition("launcher", batchv1.JobFailed, 102), failedAt(102))
+	want := w.decide(105)
+
+	for range 100 {
+		rand.Shuffle(len(w.pods), reflect.Swapper(w.pods))
+		rand.Shuffle(len(w.jobs), reflect.Swapper(w.jobs))
+		expect(t, "decision", want, w.decide(105))
+	}
+}
+
+// TestFailingProgramIsStopped repeats an attempt until the TrainJob fails. The backoffLimit is 3.
+func TestFailingProgramIsStopped(t *testing.T) {
+	const exception = "text (rank 3, node node-p0)"
+
+	for name, tc := range map[string]struct {
+		now      int
+		opts     []option
+		attempts int
+		// message holds substrings of the final message.
+		message []string
+	}{
+		"an exception after 15 minutes": {now: 910, opts: with(pod("p0", raised(910, 910)), failedAt(910)), attempts: 4, message: []string{exception}},
+		"a stall after 15 minutes": {
+			now: 1000, opts: with(progressDeadline, lastReport(910)), attempts: 4, message: []string{"has not reported progress"},
+		},
+		"an initializer that fails after two minutes": {
+			now: 130,
+			opts: with(neverReady, withReplicatedJob("dataset", "", 1), pod("p0", unscheduled), pod("init", exited(1, 125), ranSince(5)),
+				jobCondition("dataset", batchv1.JobFailed, 126), recorded(126), removed("p0", "p1"), jobSetFinished(jobset.JobSetFailed)),
+			attempts: 4,
+			message:  []string{"Exit code 1 (pod init"},
+		},
+		"elastic: an exception after 15 minutes, and an eviction in every attempt": {
+			now:      910,
+			opts:     with(elastic, pod("p1", evicted(100)), recorded(100), removed("p1"), pod("p0", raised(910, 910))),
+			attempts: 20,
+			message:  []string{exception},
+		},
+		"a crash whose peer never terminates": {
+			now:      999,
+			opts:     with(pod("p0", exited(139, 910)), jobFailing(911), pod("p1", deleted(911))),
+			attempts: 20,
+			message:  []string{"Exit code 139", "did not terminate after its grace period (pod 1"},
+		},
+		"a pod that is never scheduled": {
+			now:      905,
+			opts:     with(neverReady, pod("p0", timedOut), pod("p1", unscheduled, deletionConfirmed(901)), recorded(901), failedAt(901)),
+			attempts: 20,
+			message:  []string{"waiting for a node", "(pod 1)", "after 16 attempts that were not counted"},
+		},
+		"a pod that is always deleted": {
+			now: 25, opts: with(pod("p1", deleted(20)), failedAt(20)), attempts: 20, message: []string{"Pod 1 was deleted"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := recovery.Decision{Action: recovery.ActionRestart, Recovery: &trainer.RecoveryStatus{}}
+			attempts := 0
+			for ; d.Action == recovery.ActionRestart && attempts < 100; attempts++ {
+				d = newWorld(append(with(history(*d.Recovery)), tc.opts...)...).decide(tc.now)
+			}
+
+			expect(t, "reason", trainer.ReasonBackoffLimitExceeded, d.Reason)
+			expect(t, "attempts", tc.attempts, attempts)
+			for _, want := range tc.message {
+				if !strings.Contains(d.Message, want) {
+					t.Errorf("Got message %q, want it to contain %q", d.Message, want)
+				}
+			}
+		})
+	}
+}
+
+func TestLongAttemptResetsTheGuard(t *testing.T) {
+	w := newWorld(history(trainer.RecoveryStatus{ExcusedAttempts: 16}), pod("p1", deleted(610)), failedAt(610))
+	d := w.decide(610)
+	expect(t, "decision", "Restart Disruption/Deleted p1", describe(w, d))
+	expect(t, "excused attempts", 1, d.Recovery.ExcusedAttempts)
+}
+
+func TestLauncherIsNoEvidenceAgainstItsNode(t *testing.T) {
+	launcherFailed := func(failure builders.PodOption) recovery.Decision {
+		return newWorld(mpi, pod("l", failure), jobCondition("launcher", batchv1.JobFailed, 101), removed("p0", "p1"),
+			jobSetFinished(jobset.JobSetFailed)).decide(105)
+	}
+
+	d := launcherFailed(failedWith("[rank2]: "+eccError, 100))
+	expect(t, "reason", trainer.FailureGPUHardwareError, d.LastFailure.Reason)
+	expect(t, "counted", false, d.Counted)
+	expect(t, "nodes after a hardware error", nil, d.Recovery.Nodes)
+
+	expect(t, "nodes after an exception", nil, launcherFailed(failedWith("ValueError: x", 100)).Recovery.Nodes)
+	expect(t, "nodes after a rejection", []string{"node-l"}, trainjob.AvoidedNodes(launcherFailed(rejected).Recovery))
+}
