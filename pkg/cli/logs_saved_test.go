@@ -25,7 +25,7 @@ func jobWithAttempts() *trainer.TrainJob {
 	job.Status.LastFailure = &trainer.Failure{Attempt: 3, Reason: trainer.FailureError, Pod: "p", Container: "node", Index: new(int32(1))}
 	job.Status.Attempts = []trainer.AttemptRecord{
 		{Attempt: 1, ReadyTime: new(metav1.NewTime(builders.Time(-75))), EndTime: ended, Counted: true, Message: "KeyError: 1"},
-		{Attempt: 2, EndTime: ended, Category: trainer.CategoryDisruption, Message: "Pod 1 was evicted", ExcusedError: "KeyError: 2"},
+		{Attempt: 2, EndTime: ended, Category: trainer.CategoryDisruption, Message: "Pod 1 was evicted"},
 		{Attempt: 3, EndTime: ended, Counted: true, Message: "KeyError: 3"},
 	}
 
@@ -76,7 +76,7 @@ func TestAttemptsInStatus(t *testing.T) {
 	const table = `
 ATTEMPT  RAN  ENDED    CAUSE
 1        45s  30s ago  KeyError: 1
-2        -    30s ago  Pod 1 was evicted (not counted). Also: KeyError: 2
+2        -    30s ago  Pod 1 was evicted (not counted)
 3        -    30s ago  KeyError: 3
 
 To see the log of attempt 3, run:

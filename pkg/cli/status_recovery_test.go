@@ -96,7 +96,7 @@ func TestRestartingJobStatus(t *testing.T) {
 			job.Status.Recovery = &trainer.RecoveryStatus{
 				CountedFailures: 1,
 				NextAttemptTime: new(metav1.NewTime(builders.Time(20))),
-				ExcludedNodes:   []trainer.ExcludedNode{{Name: "gpu-1", Reason: "GPULost"}},
+				Nodes:           []trainer.AvoidedNode{{Name: "gpu-0", Reason: "Error"}, {Name: "gpu-1", Reason: "GPULost", Faulty: true, Excluded: true}},
 			}
 			now := builders.Time(tc.now)
 			var out strings.Builder
@@ -104,7 +104,7 @@ func TestRestartingJobStatus(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, want := range []string{
-				restarts + tc.want + "\n", "Failure:   GPULost (pod p) in attempt 2", "Excluded:  node gpu-1 (GPULost)\n", job.Status.Message,
+				restarts + tc.want + "\n", "Failure:   GPULost (pod p) in attempt 2", "Faulty:    node gpu-1 (GPULost, excluded)\n", job.Status.Message,
 			} {
 				if n := strings.Count(out.String(), want); n != 1 {
 					t.Errorf("output contains %q %d times, want once:\n%s", want, n, &out)

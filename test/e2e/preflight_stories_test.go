@@ -158,7 +158,7 @@ func (s *story) run(want trainer.TrainJobState) trainer.TrainJobStatus {
 		message = f.Reason + " on node " + f.Node + ": " + f.Message + "; then " + message
 	}
 	s.t.Logf("%s/%s after %.0fs and %d restarts, excluded nodes %v: %s",
-		status.State, status.Reason, time.Since(start).Seconds(), status.Restarts, s.recoveryStatus().ExcludedNodes, message)
+		status.State, status.Reason, time.Since(start).Seconds(), status.Restarts, s.excludedNodes(), message)
 	return status
 }
 
@@ -182,7 +182,7 @@ func (s *story) expectExclusionAfter(restarts int32, reason string) {
 	s.run(trainer.TrainJobComplete)
 	s.checkRestarts(restarts)
 	s.checkCountedFailures(0)
-	if diff := cmp.Diff([]trainer.ExcludedNode{{Name: suspectNode, Reason: reason}}, s.recoveryStatus().ExcludedNodes); diff != "" {
+	if diff := cmp.Diff([]trainer.AvoidedNode{{Name: suspectNode, Reason: reason, Faulty: true, Excluded: true}}, s.excludedNodes()); diff != "" {
 		s.t.Errorf("unexpected excluded nodes (-want +got):\n%s", diff)
 	}
 	expectPodsOnNode(spareNode)(s.scenario)
@@ -368,9 +368,9 @@ func testLastPodHangs(t *testing.T) {
 		return ""
 	})
 	f := s.getJob().Status.LastFailure
-	excluded := s.recoveryStatus().ExcludedNodes
+	excluded := s.excludedNodes()
 	t.Logf("excluded nodes %v: pod %s on node %s: %s", excluded, f.Pod, f.Node, f.Message)
-	if ptr.Deref(f.Index, -1) != 2 || !slices.Equal(excluded, []trainer.ExcludedNode{{Name: f.Node, Reason: "AllReduceTimeout"}}) {
+	if ptr.Deref(f.Index, -1) != 2 || !slices.Equal(excluded, []trainer.AvoidedNode{{Name: f.Node, Reason: "AllReduceTimeout", Faulty: true, Excluded: true}}) {
 		t.Errorf("got last failure %+v and excluded nodes %v, want only the node of pod 2", f, excluded)
 	}
 }

@@ -122,7 +122,7 @@ func expectPreflightFailure(reason string, restarts int32) func(*scenario) {
 		s.t.Log(s.waitForFailure(reason).Status.Message)
 		s.checkRestarts(restarts)
 		s.checkCountedFailures(0)
-		if excluded := s.recoveryStatus().ExcludedNodes; len(excluded) > 0 {
+		if excluded := s.excludedNodes(); len(excluded) > 0 {
 			s.t.Errorf("got excluded nodes %v, want none", excluded)
 		}
 		s.waitForEvent(reason, "Preflight checks")
@@ -208,8 +208,8 @@ func TestPreflightNodeFault(t *testing.T) {
 		then("the TrainJob completes", expectComplete).
 		then("all its pods are on the healthy node", expectPodsOnNode(good)).
 		then("only the faulty node is excluded", func(s *scenario) {
-			want := []trainer.ExcludedNode{{Name: bad, Reason: "GPULost"}}
-			if diff := cmp.Diff(want, s.recoveryStatus().ExcludedNodes); diff != "" {
+			want := []trainer.AvoidedNode{{Name: bad, Reason: "GPULost", Faulty: true, Excluded: true}}
+			if diff := cmp.Diff(want, s.excludedNodes()); diff != "" {
 				s.t.Errorf("unexpected excluded nodes (-want +got):\n%s", diff)
 			}
 		}).
@@ -371,4 +371,8 @@ func TestPreflightInterruptions(t *testing.T) {
 		when("both pods are scheduled", func(s *scenario) { startPod1(s); schedule(s, 0) }).
 		then("it completes", expectComplete).
 		then("preflight passed", func(s *scenario) { s.waitForPreflight(report.Pass, "Passed") })
+}
+
+func (s *scenario) excludedNodes() []trainer.AvoidedNode {
+	return slices.DeleteFunc(slices.Clone(s.recoveryStatus().Nodes), func(node trainer.AvoidedNode) bool { return !node.Excluded })
 }

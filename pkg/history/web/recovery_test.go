@@ -71,12 +71,12 @@ func TestRestartedJobPage(t *testing.T) {
 			job.Status.Recovery = &trainer.RecoveryStatus{
 				CountedFailures: 1,
 				NextAttemptTime: new(metav1.NewTime(builders.Time(1010))),
-				ExcludedNodes:   []trainer.ExcludedNode{{Name: "gpu-7", Reason: "Overheated"}},
+				Nodes:           []trainer.AvoidedNode{{Name: "gpu-6", Reason: "Error"}, {Name: "gpu-7", Reason: "Overheated", Faulty: true}},
 			}
 			change := history.Change{UID: job.UID, Job: job, Summary: history.NewSummary(job)}
 			page := newTestServer(t, change).get(t, "/jobs/llama-uid", http.StatusOK)
 			for _, want := range []string{
-				tc.want, "<h3>Attempt 2</h3>", "Attempt</dt><dd>2<", "Category</dt><dd>Error<", "1 (limit 5)", "gpu-7 (Overheated)",
+				tc.want, "<h3>Attempt 2</h3>", "Attempt</dt><dd>2<", "Category</dt><dd>Error<", "1 (limit 5)", "Faulty nodes</dt><dd>gpu-7 (Overheated)",
 			} {
 				if !strings.Contains(page, want) {
 					t.Errorf("the page does not contain %q", want)

@@ -78,7 +78,7 @@ func makePopulatedChange(t testing.TB, name, text string) history.Change {
 		builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](2), Args: []string{text}}))
 	job.Status.Message = text
 	job.Status.LastFailure = &trainer.Failure{Reason: text, Message: text + "\n" + text}
-	job.Status.Attempts = []trainer.AttemptRecord{{Attempt: 1, Message: text, ExcusedError: text}}
+	job.Status.Attempts = []trainer.AttemptRecord{{Attempt: 1, Message: text}}
 	job.Status.Training = &trainer.TrainingStatus{Stall: &trainer.Stall{Message: text}}
 	snapshot, err := runtimesnapshot.Encode(job,
 		runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("torch", builders.TorchSpec())))

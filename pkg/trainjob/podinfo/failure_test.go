@@ -178,7 +178,7 @@ func TestGetPodFailure(t *testing.T) {
 		"evicted after a restart in place": {
 			metadata: deletedAt10,
 			status:   disrupted("EvictionByEvictionAPI", "") + `, ` + restarted,
-			want:     disruption("Evicted", "why", 10),
+			want:     exit("node", 1, disruption("Evicted", "why", 10)),
 		},
 		"evicted by the kubelet": {status: disrupted("TerminationByKubelet", ""), want: failure("Evicted", "why", 10)},
 		"node shutdown with exit code 0": {
@@ -190,7 +190,10 @@ func TestGetPodFailure(t *testing.T) {
 			status: `phase: Failed, reason: Terminated, ` + shutDown + `, ` + exited(143, 8, ""),
 			want:   exit("node", 143, disruption("NodeShutdown", shutdownMessage, 8)),
 		},
-		"node shutdown long after the main container succeeded": {status: shutDown + `, ` + exited(0, -100, "")},
+		"node shutdown long after the main container succeeded": {
+			status: shutDown + `, ` + exited(0, -100, ""),
+			want:   exit("node", 0, disruption("NodeShutdown", shutdownMessage, -100)),
+		},
 		"evicted for exceeding a storage limit": {
 			status: `phase: Failed, reason: Evicted, message: too much, ` + exited(137, 8, ""),
 			want:   exit("node", 137, failure("Evicted", "too much", 8)),

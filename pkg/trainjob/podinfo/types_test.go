@@ -76,9 +76,9 @@ func TestFromJob(t *testing.T) {
 		},
 		"suspended": {`{spec: {suspend: true}}`, Job{Suspended: true}},
 		"complete":  {`{status: {conditions: [{type: Complete, status: "True"}]}}`, Job{Finished: true, SuccessCriteriaMet: true}},
-		"failed":    {`{status: {conditions: [{type: Failed, status: "True"}]}}`, Job{Finished: true}},
+		"failed":    {`{status: {conditions: [{type: Failed, status: "True"}]}}`, Job{Finished: true, Failed: true}},
 		"failing": {
-			`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{MissingPods: true},
+			`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{MissingPods: true, Failed: true},
 		},
 		"member of a PodGroup": {`{spec: {template: {spec: {schedulingGroup: {podGroupName: g}}}}, status: {active: 1}}`, Job{PodGroup: "g"}},
 		"owned": {
@@ -87,7 +87,12 @@ func TestFromJob(t *testing.T) {
 		"JobSet UID label without an owner reference": {`{metadata: {labels: {jobset.sigs.k8s.io/jobset-uid: forged}}, status: {active: 1}}`, Job{}},
 	} {
 		tc.want.Attempt = 1
+		tc.want.ReplacesStoppedPods = true
 		t.Run(name, func(t *testing.T) { expectEqual(t, "Job", &tc.want, FromJob(parse[batchv1.Job](t, tc.job))) })
+	}
+
+	for _, spec := range []string{`{backoffLimit: 0}`, `{podReplacementPolicy: Failed}`} {
+		expectEqual(t, "ReplacesStoppedPods with "+spec, false, FromJob(parse[batchv1.Job](t, `{spec: `+spec+`}`)).ReplacesStoppedPods)
 	}
 }
 

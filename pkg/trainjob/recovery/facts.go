@@ -98,18 +98,21 @@ func onlyDeletionExplainsFailure(a *attempt, facts trainer.AttemptFacts) bool {
 	failedPods := filter(a.versions, func(pod *podinfo.Pod) bool {
 		return a.isCurrent(pod) && failedByItself(pod) && !stepSucceeded(a, pod.ReplicatedJob)
 	})
-	failedJobs := a.failedJobs()
 
-	switch {
-	case len(failedJobs) == 0 && !facts.Doomed:
-		return false
-	case len(failedJobs) == 0 && a.elastic:
-		return !slices.ContainsFunc(failedPods, a.hostsRendezvous) // Training survives the failures of other pods.
-	case slices.ContainsFunc(failedJobs, func(job *podinfo.Job) bool { return !job.KeepsFailedPods }):
-		return false
+	if failedJobs := a.failedJobs(); len(failedJobs) > 0 {
+		hidesFailures := slices.ContainsFunc(failedJobs, func(job *podinfo.Job) bool { return !job.KeepsFailedPods })
+		return !hidesFailures && !facts.Failed && len(failedPods) == 0
 	}
 
-	return !facts.Failed && len(failedPods) == 0
+	// A Job deletes its pods just before it reports its failure.
+	isFatal := func(pod *podinfo.Pod) bool {
+		job := a.jobOf[pod.Member]
+		isRetried := a.elastic || job == nil || job.ReplacesStoppedPods
+
+		return dooms(a, pod) || !isRetried
+	}
+
+	return facts.Doomed && !slices.ContainsFunc(failedPods, isFatal)
 }
 
 // dooms reports whether the attempt cannot succeed after the failure of a pod.

@@ -1,13 +1,16 @@
 package recovery_test
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -18,6 +21,11 @@ import (
 
 func TestCorrectProgramIsNotCounted(t *testing.T) {
 	noRetries := func(w *world) { w.job.Spec.BackoffLimit = new(int32(0)) }
+	restartsInPlace := func(w *world) {
+		for _, job := range w.jobs {
+			job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
+		}
+	}
 	launcherSucceeded := with(pod("l", exited(0, 105)), succeededPods("launcher", 1), jobCondition("launcher", batchv1.JobComplete, 106),
 		removed("p0", "p1"), jobSetFinished(jobset.JobSetCompleted))
 
@@ -57,6 +65,11 @@ func TestCorrectProgramIsNotCounted(t *testing.T) {
 			opts: with(noRetries, withoutRetries, pod("p1", evicted(100)), recorded(100), removed("p1"), succeededPods("node", 1)),
 			want: "Restart Disruption/Evicted p1",
 		},
+		"a launcher that restarts in place fails after an MPI worker is deleted": {
+			now:  110,
+			opts: with(noRetries, mpi, restartsInPlace, pod("p1", deleted(100)), pod("l", exited(1, 101)), recorded(101), removed("p1")),
+			want: "Restart Disruption/Deleted p1",
+		},
 		"someone deletes the Job": {
 			now: 110,
 			opts: with(noRetries, withoutRetries, func(w *world) { w.jobs = nil }, pod("p0", deleted(100)), pod("p1", deleted(100)),
@@ -78,6 +91,9 @@ func TestOrderOfDeletionAndFailure(t *testing.T) {
 		"a list has no order": {now: 105, opts: with(deletion, crash, unwatched, failedAt(102)), want: "Restart Error/Error p0 counted"},
 		"a listed deletion precedes a later crash": {
 			now: 105, opts: with(deletion, unwatched, recorded(101), crash, failedAt(102)), want: "Restart Disruption/Deleted p1",
+		},
+		"the Job has not reported its failure yet": {
+			now: 101, opts: with(withoutRetries, crash, deletion), want: "Restart Error/Error p0 counted",
 		},
 		"the status remembers a crash whose pod is gone": {
 			now: 105, opts: with(crash, recorded(100), removed("p0"), deletion, failedAt(102)), want: "Restart Error/Error p0 counted",
@@ -181,4 +197,36 @@ func TestLauncherIsNoEvidenceAgainstItsNode(t *testing.T) {
 
 	expect(t, "nodes after an exception", nil, launcherFailed(failedWith("ValueError: x", 100)).Recovery.Nodes)
 	expect(t, "nodes after a rejection", []string{"node-l"}, trainjob.AvoidedNodes(launcherFailed(rejected).Recovery))
+}
+
+// The logs are from JAX 0.10. Process 1 raises an exception, and all processes abort together five minutes later.
+func TestExceptionAmongAborts(t *testing.T) {
+	aborted := func(index int) builders.PodOption {
+		log, err := os.ReadFile(fmt.Sprintf("testdata/jax-%d.txt", index))
+		if err != nil {
+			t.Fatal(err)
+		}
+		message := string(log[max(len(log)-2048, 0):])
+
+		return exitedWith(corev1.ContainerStateTerminated{ExitCode: 134, FinishedAt: timeAt(400), Message: message})
+	}
+
+	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+		// The Job deletes the pods that the kubelet has not reported yet.
+		for reported := 1; reported <= len(order); reported++ {
+			opts := with(withoutRetries, parallelism(3))
+			for i, index := range order {
+				name := fmt.Sprint("p", index)
+				if i < reported {
+					opts = append(opts, pod(name, aborted(index)), recorded(401))
+				} else {
+					opts = append(opts, jobFailing(401), pod(name, deleted(401), aborted(index)), recorded(402), removed(name))
+				}
+			}
+
+			cause := newWorld(append(opts, failedAt(401))...).decide(405).LastFailure
+			expect(t, fmt.Sprintf("cause with order %v and %d reported", order, reported),
+				"ValueError: bad batch (pod 1, node node-p1)", trainjob.DescribeFailure(cause))
+		}
+	}
 }

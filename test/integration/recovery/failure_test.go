@@ -176,34 +176,40 @@ func TestContainerOutlivesTraining(t *testing.T) {
 	expectCounts(t, f.waitForFinished(trainer.TrainJobComplete, "AllJobsCompleted"), 0, 0)
 }
 
-// Once the Job has replaced an evicted pod, that eviction no longer explains later failures.
-func TestReplacedPodIsForgotten(t *testing.T) {
+// The eviction of a pod excuses the attempt although the Job has replaced that pod. A real bug recurs in the next one.
+func TestCrashAfterReplacedPod(t *testing.T) {
 	t.Parallel()
-	replaceRank1 := func(t *testing.T) (fixture, []*corev1.Pod) {
-		f := newFixture(t, bundledRuntime(t, elasticRuntime))
-		_, pods := f.waitForAttempt(1)
-		f.evict(pods[1], exit{code: 143})
-		f.waitForDeleted(pods[1])
-		f.waitForPods(numRanks)
-		time.Sleep(trainingTime)
-		return f, pods
-	}
-	t.Run("rank 0 is evicted", func(t *testing.T) {
-		t.Parallel()
-		f, pods := replaceRank1(t)
-		f.evict(pods[0], exit{code: 143})
-		status, _ := f.waitForAttempt(2)
-		expectFailure(t, status, trainer.CategoryDisruption, trainer.FailureEvicted, pods[0])
-		expectCounts(t, status, 1, 0)
-	})
-	t.Run("rank 0 crashes", func(t *testing.T) {
-		t.Parallel()
-		f, pods := replaceRank1(t)
-		kubelet.exitContainer(pods[0], mainContainer, crash)
-		status, _ := f.waitForAttempt(2)
-		expectFailure(t, status, trainer.CategoryError, trainer.FailureError, pods[0])
-		expectCounts(t, status, 1, 1)
-	})
+	f := newFixture(t, bundledRuntime(t, elasticRuntime))
+	_, pods := f.waitForAttempt(1)
+	f.evict(pods[1], exit{code: 143})
+	f.waitForDeleted(pods[1])
+	f.waitForPods(numRanks)
+
+	kubelet.exitContainer(pods[0], mainContainer, crash)
+	status, pods := f.waitForAttempt(2)
+	expectCounts(t, status, 1, 0)
+
+	kubelet.exitContainer(pods[0], mainContainer, crash)
+	status, _ = f.waitForAttempt(3)
+	expectFailure(t, status, trainer.CategoryError, trainer.FailureError, pods[0])
+	expectCounts(t, status, 2, 1)
+}
+
+// The ranks save a checkpoint and exit with code 0 when one of them is told to stop, and so does the launcher.
+func TestMPILauncherSucceedsAfterEviction(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, bundledRuntime(t, mpiRuntime), withBackoffLimit(0))
+	_, pods := f.waitForAttempt(1)
+	launcher, worker := pods[0], pods[1]
+
+	stopWorker := ignoreSIGTERM(t, worker)
+	f.evict(worker, exit{})
+	kubelet.exitContainer(launcher, mainContainer, exit{})
+	stopWorker()
+
+	status, _ := f.waitForAttempt(2)
+	expectFailure(t, status, trainer.CategoryDisruption, trainer.FailureEvicted, worker)
+	expectCounts(t, f.complete(), 1, 0)
 }
 
 func TestFailJobRule(t *testing.T) {

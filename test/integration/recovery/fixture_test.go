@@ -44,8 +44,9 @@ var (
 			"The connection to the C10d store has failed. See inner exception for details.",
 	}
 	rendezvousTimeout = exit{
-		code: 1,
-		log:  "torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined.",
+		code:    1,
+		log:     "torch.distributed.DistStoreError: Timed out after 901 seconds waiting for clients. 1/2 clients joined.",
+		runTime: 901 * time.Second,
 	}
 	mpirunError = exit{
 		code:  1,

@@ -33,6 +33,8 @@ type exit struct {
 	log string
 	// exception, if set, is what the worker hook reports instead of the log.
 	exception string
+	// runTime, if set, is how long the container appears to have run.
+	runTime time.Duration
 	// delay is how long the process keeps running, for example to save a checkpoint after SIGTERM.
 	delay time.Duration
 	// reportDelay is how long the kubelet takes to report that the process has ended.
@@ -357,6 +359,9 @@ func setTerminated(pod *corev1.Pod, status *corev1.ContainerStatus, e exit, fini
 		Reason:     e.reason,
 		StartedAt:  status.State.Running.StartedAt,
 		FinishedAt: finished,
+	}
+	if e.runTime > 0 {
+		state.StartedAt = metav1.NewTime(finished.Add(-e.runTime))
 	}
 	switch {
 	case e.code == 0:

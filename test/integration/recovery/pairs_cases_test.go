@@ -35,8 +35,6 @@ var (
 // pairedEvents has an event for each kind of root cause that a running pod can have.
 var pairedEvents = []*event{raised, oomKilled, gpuFailed, crashed, peerFailed, evicted143, deleted, shutdown0, nodeLost}
 
-func (e *event) isOwnError() bool   { return e == raised || e == oomKilled || e == gpuFailed }
-func (e *event) isNodeDown() bool   { return e == shutdown0 || e == nodeLost }
 func (e *event) isDisruption() bool { return e.category == trainer.CategoryDisruption }
 func (e *event) avoidsNode() bool   { return !e.isDisruption() && e != peerFailed }
 
@@ -61,8 +59,7 @@ const (
 	inOrder           timing = "in order"
 	firstClockAhead   timing = "first clock ahead"
 	secondClockBehind timing = "second clock behind"
-	// With firstReportedLate, the kubelet reports the first error only after the second event. The timestamps are then
-	// the only evidence of the order, so the events are further apart than a clock can be wrong.
+	// With firstReportedLate, the kubelet reports the first error only after the second event.
 	firstReportedLate timing = "first reported late"
 )
 
@@ -112,43 +109,18 @@ func (p pair) secondPodIsStopping() bool {
 	return p.first != nodeLost && p.timing != firstReportedLate
 }
 
-// rootCauses returns the event that the controller must blame, or both if the documented rules do not rank them.
+// rootCauses returns the event that the status must show, or both if they are of the same kind.
 func (p pair) rootCauses() []*event {
-	both := []*event{p.first, p.second}
-	first := both[:1]
-	second := both[1:]
-
-	switch {
-	case p.second == deleted && p.secondPodIsStopping():
-		return first // Deleting a pod again changes nothing.
-	case p.first.isDisruption() && p.second.isDisruption():
-		return both
-	case p.first.isDisruption():
-		return first
-	case p.second.isNodeDown():
-		return second // It explains every error, even an earlier one.
-	case p.second.isDisruption() && p.first.isOwnError():
-		return first
-	case p.second == deleted:
-		return both // If the Job fails within seconds, it may have deleted the pod because of the error.
-	case p.second.isDisruption():
-		return second
-	case slices.Contains(both, peerFailed):
-		return slices.DeleteFunc(both, func(e *event) bool { return e == peerFailed })
-	case p.secondPodIsStopping() && p.firstErrorPrecedes():
-		return first // The attempt had already failed.
-	default:
-		return both
-	}
-}
-
-// firstErrorPrecedes reports whether the documented order of root causes puts the first of two errors first. Otherwise, the
-// second can be the cause, because within clockError of its pod's deletion it may have happened first and been reported late.
-func (p pair) firstErrorPrecedes() bool {
-	priority := map[*event]int{gpuFailed: 2, oomKilled: 1}
-	if priority[p.first] == priority[p.second] {
-		return p.timing == inOrder
+	if p.second == deleted && p.secondPodIsStopping() {
+		return []*event{p.first} // Deleting a pod again changes nothing.
 	}
 
-	return priority[p.first] > priority[p.second]
+	kinds := [][]*event{{shutdown0, nodeLost}, {evicted143}, {deleted}, {gpuFailed}, {oomKilled}, {raised, crashed}}
+	for _, kind := range kinds {
+		if causes := slices.DeleteFunc(kind, func(e *event) bool { return e != p.first && e != p.second }); len(causes) > 0 {
+			return causes
+		}
+	}
+
+	return nil
 }

@@ -75,7 +75,9 @@ func testPair(t *testing.T, q queue, p pair) {
 	expectFailure(t, status, cause.category, cause.reason, victims[cause])
 
 	var avoided []string
-	if cause.avoidsNode() {
+	if faulty := victims[gpuFailed]; faulty != nil {
+		avoided = []string{faulty.Spec.NodeName}
+	} else if cause.avoidsNode() {
 		avoided = []string{victims[cause].Spec.NodeName}
 	}
 	expectAvoidedNodes(t, status, avoided...)
@@ -94,7 +96,6 @@ func (f fixture) injectPair(p pair, firstPod, secondPod *corev1.Pod) {
 		defer close(late.reportAfter)
 		go kubelet.exitContainer(firstPod, mainContainer, late)
 		<-kubelet.worker(firstPod).exited
-		time.Sleep(clockError)
 	} else {
 		f.injectNow(p.first, firstPod)
 	}
@@ -134,7 +135,7 @@ func testEventThenSuspension(t *testing.T, q queue, e *event) {
 	expectCounts(t, f.complete(), 1, e.countedFailures())
 }
 
-// Nothing that happens to a pod that a suspension is stopping is a failure.
+// Nothing that happens to a pod that a suspension is stopping is counted. If Kubernetes marks the pod, the attempt ends.
 func testSuspensionThenEvent(t *testing.T, q queue, e *event) {
 	f, pods := startPair(t, q, behavior{clockOffsets: map[string]time.Duration{"1": -clockError}})
 	stopVictim := ignoreSIGTERM(t, pods[1])
@@ -148,8 +149,12 @@ func testSuspensionThenEvent(t *testing.T, q queue, e *event) {
 	}
 	q.resumeOnceStopped(f)
 
-	f.waitForAttempt(1)
-	expectCounts(t, f.complete(), 0, 0)
+	var restarts int32
+	if e.isDisruption() && e != deleted {
+		restarts = 1
+	}
+	f.waitForAttempt(restarts + 1)
+	expectCounts(t, f.complete(), restarts, 0)
 }
 
 // ignoreSIGTERM keeps a pod running after its deletion, until stop is called or the test ends.

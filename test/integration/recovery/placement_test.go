@@ -15,6 +15,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -28,11 +29,8 @@ func patchNode(t *testing.T, name, patch string, subresources ...string) {
 // expectAvoidedNodes checks that the status lists exactly the given nodes as avoided, and none as excluded.
 func expectAvoidedNodes(t *testing.T, status *trainer.TrainJobStatus, want ...string) {
 	t.Helper()
-	var got []string
-	for _, node := range recoveryStatus(status).AvoidedNodes {
-		got = append(got, node.Name)
-	}
-	if excluded := recoveryStatus(status).ExcludedNodes; !slices.Equal(got, want) || len(excluded) > 0 {
+	got := trainjob.AvoidedNodes(status.Recovery)
+	if excluded := trainjob.ExcludedNodes(status.Recovery); !slices.Equal(got, want) || len(excluded) > 0 {
 		t.Errorf("got avoided nodes %q and excluded nodes %v, want %q and none", got, excluded, want)
 	}
 }
@@ -65,7 +63,6 @@ func TestWaitForReplacementNode(t *testing.T) {
 			})
 			return len(unscheduled) == 1 && s.BlockedBy != nil && s.BlockedBy.Name == unscheduled[0].Name
 		})
-		time.Sleep(eventGap) // The rendezvous waits for minutes, so the timestamps show that the pod had to wait.
 		kubelet.exitContainer(f.waitForPods(1)[0], mainContainer, rendezvousTimeout)
 
 		status := f.waitFor("a restart", func(s *trainer.TrainJobStatus) bool { return s.Restarts == attempt })
@@ -77,6 +74,29 @@ func TestWaitForReplacementNode(t *testing.T) {
 	patchNode(t, drained, `{"spec": {"unschedulable": false}}`)
 	f.waitForAttempt(4)
 	expectCounts(t, f.complete(), 3, 0)
+}
+
+// On a full cluster, the rendezvous of the first attempt times out, and the waiting pod may start at once on the free node.
+func TestWaitForFirstNode(t *testing.T) {
+	t.Parallel()
+	runtime := bundledRuntime(t, torchRuntime)
+	nodes := useDedicatedNodes(t, runtime, numRanks)
+	patchNode(t, nodes[1], `{"spec": {"unschedulable": true}}`)
+	f := newFixture(t, runtime, withBackoffLimit(0))
+
+	for attempt := int32(1); attempt <= 2; attempt++ {
+		waiting := f.waitFor("an unschedulable pod", func(s *trainer.TrainJobStatus) bool { return s.BlockedBy != nil }).BlockedBy.Name
+		kubelet.exitContainer(f.waitForPods(1)[0], mainContainer, rendezvousTimeout)
+
+		status := f.waitFor("a restart", func(s *trainer.TrainJobStatus) bool { return s.Restarts == attempt })
+		if got := status.LastFailure; got.Reason != trainer.FailurePodNotStarted || got.Pod != waiting {
+			t.Errorf("got lastFailure %+v, want %s for pod %s", got, trainer.FailurePodNotStarted, waiting)
+		}
+	}
+
+	patchNode(t, nodes[1], `{"spec": {"unschedulable": false}}`)
+	f.waitForAttempt(3)
+	expectCounts(t, f.complete(), 2, 0)
 }
 
 // The scheduler favors the nodes that have the image, so it returns to a broken one unless the pods avoid it.

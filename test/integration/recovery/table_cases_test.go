@@ -27,6 +27,10 @@ type shape struct {
 	// handledByJob lists the events that the Job handles by itself, so that a TrainJob with a backoffLimit does not restart.
 	// All other events cause exactly one restart.
 	handledByJob []*event
+	// countedAsSuccess lists the events after which the Job counts the victim as succeeded, although training is incomplete.
+	countedAsSuccess []*event
+	// relaysOutput is true if the victim's log also has the errors of the other ranks.
+	relaysOutput bool
 	// waitsForLostPod is true if the Job does not replace a pod until it has terminated.
 	waitsForLostPod bool
 	// rejectsLimit is true if the runtime cannot be combined with a backoffLimit.
@@ -141,6 +145,8 @@ var (
 		crashed, oomKilled, evicted0, evicted143, evictedLate, shutdown0, shutdown143, pressure0, pressure137, rejected, deleted,
 		nodeLost, finishedEarly,
 	}
+	// failuresOfThePod are the events in which the victim fails by itself.
+	failuresOfThePod = []*event{crashed, oomKilled, pressure137, rejected}
 )
 
 func exitByItself(_ fixture, victim *corev1.Pod, e exit) {
@@ -162,14 +168,14 @@ func allEventsExcept(excluded ...*event) []*event {
 
 var shapes = []shape{
 	{
-		name:         "Trainer torch",
-		runtime:      torchRuntime,
-		options:      []runtimeOption{withTrainerDefaults},
-		victim:       1,
-		victimPrefix: "a-node-0-1-",
-		peerError:    &connectionError,
-		// The Job counts a pod that the kubelet stopped as succeeded if it exits with code 0.
-		handledByJob:       allEventsExcept(shutdown0, pressure0),
+		name:               "Trainer torch",
+		runtime:            torchRuntime,
+		options:            []runtimeOption{withTrainerDefaults},
+		victim:             1,
+		victimPrefix:       "a-node-0-1-",
+		peerError:          &connectionError,
+		handledByJob:       allEventsExcept(evicted0, shutdown0, pressure0),
+		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithLimit:    []*event{crashed, shutdown0},
 		alwaysWithoutLimit: []*event{evicted0, shutdown0, oomKilled, nodeLost},
 	},
@@ -180,7 +186,7 @@ var shapes = []shape{
 		victim:             1,
 		victimPrefix:       "a-node-0-0-",
 		peerError:          &mpirunError,
-		handledByJob:       events,
+		handledByJob:       failuresOfThePod,
 		alwaysWithLimit:    []*event{evicted143},
 		alwaysWithoutLimit: []*event{evicted0},
 	},
@@ -225,7 +231,8 @@ var shapes = []shape{
 		runtime:            mpiRuntime,
 		victim:             0,
 		victimPrefix:       "a-launcher-0-0-",
-		alwaysWithLimit:    []*event{shutdown0, finishedEarly},
+		relaysOutput:       true,
+		alwaysWithLimit:    []*event{crashed, shutdown0, finishedEarly},
 		alwaysWithoutLimit: []*event{pressure0},
 	},
 	{
@@ -259,14 +266,14 @@ var shapes = []shape{
 		alwaysWithoutLimit: []*event{crashed},
 	},
 	{
-		name:         "podFailurePolicy Ignore",
-		runtime:      torchRuntime,
-		options:      []runtimeOption{withIgnoredDisruptions},
-		victim:       1,
-		victimPrefix: "a-node-0-1-",
-		peerError:    &connectionError,
-		// With a podFailurePolicy, the Job also counts an evicted pod as succeeded if it exits with code 0.
-		handledByJob:       allEventsExcept(evicted0, shutdown0, pressure0),
+		name:               "podFailurePolicy Ignore",
+		runtime:            torchRuntime,
+		options:            []runtimeOption{withIgnoredDisruptions},
+		victim:             1,
+		victimPrefix:       "a-node-0-1-",
+		peerError:          &connectionError,
+		handledByJob:       failuresOfThePod,
+		countedAsSuccess:   []*event{evicted0, shutdown0, pressure0},
 		waitsForLostPod:    true,
 		alwaysWithLimit:    []*event{evicted0, shutdown0, nodeLost},
 		alwaysWithoutLimit: []*event{evictedLate},

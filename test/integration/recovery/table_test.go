@@ -149,7 +149,7 @@ func (c *cell) testWithLimit() {
 	})
 
 	status := c.waitForFinished(trainer.TrainJobComplete, "AllJobsCompleted")
-	victim := c.victim.Load()
+	victim := c.blamedPod()
 	c.result = "no restart"
 	if waited {
 		c.result += ", waits"
@@ -161,7 +161,7 @@ func (c *cell) testWithLimit() {
 
 	expectCounts(t, status, 1, c.event.countedFailures())
 	expectFailure(t, status, c.event.category, c.event.reason, victim)
-	if c.event.avoidsNode() {
+	if c.event.avoidsNode() && victim.Spec.NodeName != "" {
 		expectAvoidedNodes(t, status, victim.Spec.NodeName)
 	} else {
 		expectAvoidedNodes(t, status)
@@ -173,6 +173,16 @@ func (c *cell) testWithLimit() {
 		c.waitForWarning(controller.EventRestarted, status.Attempts[0].Message, victim.Spec.NodeName, "attempt 2")
 	}
 	c.result = fmt.Sprintf("restart: %s", c.event.category)
+}
+
+// blamedPod returns the victim as status.lastFailure identifies it. An error in relayed output identifies no node.
+func (c *cell) blamedPod() *corev1.Pod {
+	victim := c.victim.Load().DeepCopy()
+	if c.shape.relaysOutput && c.event == crashed {
+		victim.Spec.NodeName = ""
+	}
+
+	return victim
 }
 
 // outcome is what happened to a JobSet.
@@ -218,10 +228,9 @@ func (c *cell) testWithoutLimit() {
 	}
 	status := c.waitForFinished(state, got.reason)
 	if state == trainer.TrainJobFailed {
-		expectFailure(t, status, c.event.category, c.event.reason, c.victim.Load())
+		expectFailure(t, status, c.event.category, c.event.reason, c.blamedPod())
 	}
-	// Training is incomplete in the same cases in which a backoffLimit overrides the Job.
-	if c.shape.handledByJob != nil && !slices.Contains(c.shape.handledByJob, c.event) {
+	if slices.Contains(c.shape.countedAsSuccess, c.event) {
 		c.waitForWarning(trainer.ReasonPodInterrupted, c.victim.Load().Name)
 	}
 	c.result = fmt.Sprintf("%s, %d pods", state, got.pods)

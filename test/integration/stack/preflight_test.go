@@ -161,7 +161,7 @@ func TestPreflightNodeExclusion(t *testing.T) {
 			fail(t, bad)
 			moved := waitForReplacementPod(t, bad)
 			wantRestarts := int32(2)
-			wantExcluded := []trainer.ExcludedNode{{Name: bad.Spec.NodeName, Reason: reason}}
+			wantExcluded := []trainer.AvoidedNode{{Name: bad.Spec.NodeName, Reason: reason, Faulty: true, Excluded: true}}
 			event := "NodeExcluded"
 
 			// Without a check that confirms the fault, the node is only avoided. So is the only other node, because of the first
@@ -185,7 +185,7 @@ func TestPreflightNodeExclusion(t *testing.T) {
 			if status.Restarts != wantRestarts {
 				t.Errorf("got %d restarts, want %d", status.Restarts, wantRestarts)
 			}
-			if r := status.Recovery; r == nil || r.CountedFailures != 1 || !slices.Equal(r.ExcludedNodes, wantExcluded) {
+			if r := status.Recovery; r == nil || r.CountedFailures != 1 || !slices.Equal(r.Nodes, wantExcluded) {
 				t.Errorf("got status.recovery %+v, want 1 counted failure and excluded nodes %v", r, wantExcluded)
 			}
 			waitForWarning(t, namespace, event, bad.Spec.NodeName)
