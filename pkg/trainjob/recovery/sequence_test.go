@@ -128,7 +128,7 @@ func TestSequences(t *testing.T) {
 			for _, skew := range [][2]int{{0, 0}, {5, 0}, {-5, 0}, {0, 5}, {0, -5}} {
 				steps := s.steps(skew[0], skew[1])
 				for syncs := range 1 << (len(steps) - 1) {
-					if got := replay(newWorld(s.setup...), steps, syncs); !strings.HasPrefix(got, s.want) {
+					if got := replay(newWorld(append(with(withoutRetries), s.setup...)...), steps, syncs); !strings.HasPrefix(got, s.want) {
 						t.Errorf("Got %q with clock offsets %v and syncs %b, want %q", got, skew, syncs, s.want)
 						break
 					}
