@@ -30,6 +30,7 @@ func TestRecovery(t *testing.T) {
 		{name: "PodWithFinalizer", run: testPodWithFinalizer},
 		{name: "Exception", run: testException},
 		{name: "ExceptionWithoutHook", run: testExceptionWithoutHook},
+		{name: "ErrorBeforePeerStarts", run: testErrorBeforePeerStarts},
 		{name: "KilledRank", run: testKilledRank},
 		{name: "OutOfMemory", run: testOutOfMemory},
 		{name: "OnePodEvicted", run: testOnePodEvicted},
@@ -74,6 +75,19 @@ func testExceptionWithoutHook(t *testing.T) {
 	r.submitWithFault(1, raiseException)
 	r.waitForFailureReason(trainer.FailureError)
 	r.expectFailure(trainer.ReasonBackoffLimitExceeded, " 1, node ", exceptionLine)
+}
+
+// After one good start, index 0 always fails at once. That the other pod is still starting does not excuse it.
+func testErrorBeforePeerStarts(t *testing.T) {
+	r := newRecovery(t, "torch-distributed", withBackoffLimit(2), func(spec *trainer.TrainingRuntimeSpec) {
+		slowStart := &corev1.ExecAction{Command: []string{"sh", "-c", `[ "$PET_NODE_RANK" = 0 ] || sleep 3`}}
+		firstPod(spec).Containers[0].Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{Exec: slowStart}}
+	})
+	r.replaceInScript("exec torchrun", `[ "$TRAINJOB_ATTEMPT" = 1 ] || [ "$PET_NODE_RANK" != 0 ] || exit 7; exec torchrun`)
+	r.submitWithFault(0, raiseException)
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Exit code 7", "(pod 0, ")
+	r.checkRestarts(2)
+	r.checkCountedFailures(3)
 }
 
 func testOutOfMemory(t *testing.T) {
