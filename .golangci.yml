@@ -47,12 +47,13 @@ linters:
             - sigs.k8s.io/jobset/api/
         pure:
           files:
-            - "${config-path}/pkg/{convert,inspect,preflight/report,render,runtimesnapshot,trainjob,util/redact,util/textutil,util/untrusted,validation,workerhook}/**"
+            - "${config-path}/pkg/{convert,errortext,inspect,preflight/report,render,runtimesnapshot,trainjob,util/redact,util/textutil,util/untrusted,validation,workerhook}/**"
             - "!$test"
           allow:
             - $gostd
             - github.com/trainjob/controller/apis/
             - github.com/trainjob/controller/artifacts
+            - github.com/trainjob/controller/pkg/errortext
             - github.com/trainjob/controller/pkg/preflight/report
             - github.com/trainjob/controller/pkg/render
             - github.com/trainjob/controller/pkg/runtimesnapshot
@@ -113,7 +114,7 @@ linters:
           deny:
             - {pkg: k8s.io/apiserver/, desc: only the history server's authentication and the plugin may link this large module}
         preflight:
-          files: ["${config-path}/{cmd,pkg}/preflight/**", "!$test"]
+          files: ["${config-path}/{cmd/preflight,pkg/errortext,pkg/preflight}/**", "!$test"]
           deny:
             - pkg: k8s.io/
               desc: the preflight binary is copied into every training pod and must stay small
@@ -152,7 +153,7 @@ linters:
       - path: _test\.go
         linters: [gocyclo]
       # Only the pure packages are forbidden to read the clock.
-      - path-except: ^pkg/(inspect|preflight/report|render|runtimesnapshot|trainjob|util/(redact|textutil|untrusted)|validation)/
+      - path-except: ^pkg/(errortext|inspect|preflight/report|render|runtimesnapshot|trainjob|util/(redact|textutil|untrusted)|validation)/
         linters: [forbidigo]
 formatters:
   enable:

@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
-	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/pending"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
@@ -143,7 +143,7 @@ func (c *Config) recordWarnings(job *trainer.TrainJob, next *trainer.TrainJobSta
 		if warning.Message != was.Message {
 			c.Eventf(job, corev1.EventTypeWarning, warning.Reason, "%s", warning.Message)
 		}
-	case blocker != nil && !podinfo.IsSlowStart(blocker) && isNewBlocker(&was, blocker):
+	case blocker != nil && !pending.IsSlowStart(blocker) && isNewBlocker(&was, blocker):
 		c.Eventf(job, corev1.EventTypeWarning, blocker.Reason, "%s", blocker.Message)
 	}
 

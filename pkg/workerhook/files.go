@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+
+	"github.com/trainjob/controller/pkg/errortext"
 )
 
 const (
@@ -30,6 +32,7 @@ var files = sync.OnceValue(func() map[string]string {
 	contents := map[string]string{
 		path.Base(Executable):             "#!/bin/sh " + MountPath + "/launch.py\n",
 		path.Base(ExecutableWithoutShell): "#!/proc/self/exe " + MountPath + "/launch.py\n",
+		errortext.PatternsFile:            errortext.Patterns,
 	}
 
 	entries, _ := source.ReadDir("python") // Reading embedded files cannot fail.

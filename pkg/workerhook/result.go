@@ -2,7 +2,6 @@ package workerhook
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 
 	"k8s.io/utils/ptr"
@@ -67,13 +66,4 @@ func ParseResult(message string) *Result {
 	}
 
 	return nil
-}
-
-// valueRegexp matches every number. Its group is a line number.
-var valueRegexp = regexp.MustCompile(`(\.py:\d+)|0x[0-9a-f]+|\d+`)
-
-// IsSameError reports whether two summaries have the same error at the same line. Like the hook, it ignores the other
-// numbers, because sizes, indexes and devices differ between ranks.
-func IsSameError(summary, other string) bool {
-	return valueRegexp.ReplaceAllString(summary, "$1") == valueRegexp.ReplaceAllString(other, "$1")
 }

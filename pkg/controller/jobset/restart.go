@@ -17,6 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
+	"github.com/trainjob/controller/pkg/trainjob/pending"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
@@ -38,12 +39,13 @@ func (c *Controller) observeAttempt(
 		in.ProgressServer.AvailableSince = trainjob.LatestTime(in.ProgressServer.AvailableSince, o.state.statusRejected)
 	}
 
-	var blockerDelay time.Duration
+	var podsDelay, blockerDelay time.Duration
 	observed.JobSet = js
 
-	observed.Pods, blockerDelay = podinfo.Summarize(o.job, js, children, o.now)
+	observed.Pods, podsDelay = podinfo.Summarize(o.job, js, children, o.now)
+	observed.Pods.BlockedBy, blockerDelay = pending.Blocker(o.job, js, children, o.now)
 	observed.Decision = recovery.Decide(in)
-	return controller.MinDelay(blockerDelay, observed.Decision.RequeueAfter)
+	return controller.MinDelay(podsDelay, blockerDelay, observed.Decision.RequeueAfter)
 }
 
 // needsConfirmation reports whether a status must not be written on the basis of cached objects, because it ends the attempt,

@@ -12,7 +12,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/pending"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
@@ -128,7 +128,7 @@ func TestSyncHandlerGang(t *testing.T) {
 		f.sync(writeStatus) // The ready pod sets status.training. minCount is unchanged, because no pod is unscheduled.
 
 		f.Set(builders.Pod(js, "replacement", builders.MarkUnschedulable("")))
-		f.Step(podinfo.BlockerGracePeriod)
+		f.Step(pending.GracePeriod)
 		f.Fail("patch podgroups", ct.ErrQuota)
 		f.expectSyncError("patch podgroups")
 		f.Fail("patch podgroups", nil)

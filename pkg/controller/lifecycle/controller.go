@@ -23,6 +23,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
+	"github.com/trainjob/controller/pkg/trainjob/pending"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
@@ -122,6 +123,7 @@ func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children 
 	}
 	observed.JobSet = js
 	observed.Pods, _ = podinfo.Summarize(job, js, children, now)
+	observed.Pods.BlockedBy, _ = pending.Blocker(job, js, children, now)
 
 	// If this is the first status, the runtime's default TTL and backoffLimit have not been recorded yet.
 	snapshot := c.Informers.Snapshot(job)

@@ -14,13 +14,13 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/errortext"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 	"github.com/trainjob/controller/pkg/util/logtail"
 	"github.com/trainjob/controller/pkg/util/redact"
 	"github.com/trainjob/controller/pkg/util/textutil"
-	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // tailLines is enough lines to fill a saved log, unless they are very short.
@@ -96,7 +96,7 @@ func (s *Saver) readLog(ctx context.Context, a Attempt, src source) (logtail.Tai
 		return logtail.Tail{}, err
 	}
 
-	tail.Text = header + logtail.Shorten(workerhook.OmitOtherThreads(tail.Text), savedlogs.MaxBytes-len(header))
+	tail.Text = header + logtail.Shorten(errortext.OmitOtherThreads(tail.Text), savedlogs.MaxBytes-len(header))
 
 	return tail, nil
 }

@@ -67,7 +67,7 @@ type read struct {
 	// text is what to save, or "".
 	text string
 	// logError is the error that the log shows, or nil.
-	logError *podinfo.LogError
+	logError *recovery.LogError
 }
 
 // New returns a Saver, which does nothing unless config.SaveLogs is true. It calls enqueue when a read or write has ended.
@@ -126,13 +126,13 @@ func (s *Saver) Save(ctx context.Context, a Attempt, now time.Time) time.Duratio
 }
 
 // Errors returns the errors in the logs that have been read so far.
-func (s *Saver) Errors(job *trainer.TrainJob) []*podinfo.LogError {
+func (s *Saver) Errors(job *trainer.TrainJob) []*recovery.LogError {
 	state := s.failing.Get(job)
 	if state == nil {
 		return nil
 	}
 
-	var found []*podinfo.LogError
+	var found []*recovery.LogError
 	for _, r := range state.reads {
 		if isClosed(r.done) && r.logError != nil {
 			found = append(found, r.logError)
@@ -193,7 +193,7 @@ func (s *Saver) startRead(ctx context.Context, a Attempt, state *failingAttempt,
 		}
 
 		r.text = tail.Text
-		r.logError = podinfo.FindLogError(cause, tail.Text, tail.PrintTimes)
+		r.logError = recovery.FindLogError(cause, tail.Text, tail.PrintTimes)
 	}()
 
 	return r

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trainjob/controller/pkg/errortext"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
@@ -235,39 +236,39 @@ var pythonExceptionRE = regexp.MustCompile(`(?m)^(?:\[rank\d+\]: *)?([\w.]*(?:Er
 
 // torchErrors lists known PyTorch errors. The first matching entry is used.
 var torchErrors = []struct {
-	pattern *regexp.Regexp
+	matches func(text string) bool
 	result  report.Result
 }{
 	{
-		pattern: report.HardwareErrorRegexp,
+		matches: errortext.IsHardwareError,
 		result:  fail(report.Reschedule, report.ScopeNode, "GPUHardwareError", "", hintCordon),
 	},
 	{
-		pattern: regexp.MustCompile(`system not yet initialized`), // CUDA error 802.
+		matches: regexp.MustCompile(`system not yet initialized`).MatchString, // CUDA error 802.
 		result: fail(report.Reschedule, report.ScopeNode, "GPUFabricNotReady", "",
 			"check that NVIDIA Fabric Manager runs on the node, and has the same version as the driver"),
 	},
 	{
-		pattern: regexp.MustCompile(`driver on your system is too old|driver version is insufficient|forward compatibility was attempted`),
+		matches: regexp.MustCompile(`driver on your system is too old|driver version is insufficient|forward compatibility was attempted`).MatchString,
 		result:  fail(report.Fatal, report.ScopeJob, reasonDriverTooOld, "", hintDriverTooOld),
 	},
 	{
-		pattern: regexp.MustCompile(`not compiled with CUDA|Found no NVIDIA driver|No CUDA GPUs are available|doesn't have NCCL built in`),
+		matches: regexp.MustCompile(`not compiled with CUDA|Found no NVIDIA driver|No CUDA GPUs are available|doesn't have NCCL built in`).MatchString,
 		result: fail(report.Fatal, report.ScopeJob, reasonNCCLUnavailable, "",
 			"request GPUs and use a CUDA build of PyTorch, or set --backend=gloo"),
 	},
 	{
-		pattern: regexp.MustCompile(`no kernel image is available|Unsupported nproc_per_node`),
+		matches: regexp.MustCompile(`no kernel image is available|Unsupported nproc_per_node`).MatchString,
 		result: fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "",
 			"check numProcPerNode and that the image supports this GPU model"),
 	},
 	{
-		pattern: regexp.MustCompile(`Duplicate GPU detected`),
+		matches: regexp.MustCompile(`Duplicate GPU detected`).MatchString,
 		result: warn(report.ScopeJob, "GPUShared", "",
 			"NCCL does not support pods that share a time-sliced GPU; use the gloo backend"),
 	},
 	{
-		pattern: regexp.MustCompile(`^(ImportError|ModuleNotFoundError):`),
+		matches: regexp.MustCompile(`^(ImportError|ModuleNotFoundError):`).MatchString,
 		result:  fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "", "fix the PyTorch installation in the image"),
 	},
 }
@@ -295,7 +296,7 @@ func findKnownTorchError(cmdResult toolResult) (report.Result, bool) {
 	exception := firstMatch(pythonExceptionRE, cmdResult.stderr)
 	_, rest, _ := strings.Cut(cmdResult.stderr, exception)
 	for _, known := range torchErrors {
-		if exception != "" && known.pattern.MatchString(exception+rest) {
+		if exception != "" && known.matches(exception+rest) {
 			res := known.result
 			res.Message = torchErrorMessage(cmdResult)
 			return res, true

@@ -100,7 +100,7 @@ func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 
 	for _, s := range pod.Status.InitContainerStatuses {
 		// An init container that is being retried in place has not failed yet.
-		crashLooping := s.State.Waiting != nil && s.State.Waiting.Reason == reasonCrashLoop
+		crashLooping := s.State.Waiting != nil && s.State.Waiting.Reason == ReasonCrashLoop
 		stoppedRetrying := pod.Status.Phase == corev1.PodFailed || crashLooping
 		if stoppedRetrying && !isSidecar(pod, s.Name) {
 			consider(s)

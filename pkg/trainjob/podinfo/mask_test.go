@@ -25,7 +25,7 @@ func TestSecretsInTerminationMessages(t *testing.T) {
 		"preflight report":          preflightReport,
 	} {
 		exited := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 30, Message: message}}
-		crashLoop := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: reasonCrashLoop}}
+		crashLoop := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: ReasonCrashLoop}}
 		for where, status := range map[string]corev1.PodStatus{
 			"container":      {ContainerStatuses: []corev1.ContainerStatus{{Name: "node", State: exited}}},
 			"crash loop":     {ContainerStatuses: []corev1.ContainerStatus{{Name: "node", State: crashLoop, LastTerminationState: exited}}},

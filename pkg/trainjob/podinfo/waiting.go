@@ -20,20 +20,21 @@ type Waiting struct {
 	Reason string
 	// Message is a single-line description. It is stable across repeated failures with the same cause.
 	Message string
-	// Hint is a sentence that suggests a fix. It is empty if there is no better advice than to read the pod's events.
-	Hint string
+	// Container is the container that is running or has exited, or "" if no container has a log that explains the wait.
+	Container string
 	// Expected is true if healthy pods also pass through this state.
 	Expected bool
 }
 
 // Reasons that the kubelet reports for a waiting container. The API does not export them.
 const (
+	ReasonCreating     = "ContainerCreating"
+	ReasonConfigError  = "CreateContainerConfigError"
+	ReasonCrashLoop    = "CrashLoopBackOff"
+	ReasonInvalidImage = "InvalidImageName"
+
 	reasonImagePull    = "ErrImagePull"
 	reasonImageBackOff = "ImagePullBackOff"
-	reasonInvalidImage = "InvalidImageName"
-	reasonCrashLoop    = "CrashLoopBackOff"
-	reasonConfigError  = "CreateContainerConfigError"
-	reasonCreating     = "ContainerCreating"
 	reasonInitializing = "PodInitializing"
 )
 
@@ -44,9 +45,9 @@ const (
 	reasonStatusUnknown = "ContainerStatusUnknown"
 )
 
-// imageReasons are the waiting reasons of a container whose image is unavailable.
-var imageReasons = []string{
-	reasonImagePull, reasonImageBackOff, reasonInvalidImage, "ErrImageNeverPull",
+// ImageReasons are the waiting reasons of a container whose image is unavailable.
+var ImageReasons = []string{
+	reasonImagePull, reasonImageBackOff, ReasonInvalidImage, "ErrImageNeverPull",
 	"ImageInspectError", "RegistryUnavailable", "SignatureValidationFailed",
 }
 
@@ -66,32 +67,32 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 
 		switch {
 		case hasStartError(status):
-			return getContainerWaitingState(pod, status)
+			return getContainerWaitingState(status)
 		case isInitializing && !isSidecar(pod, status.Name):
 			return &Waiting{
-				Reason:   trainer.ReasonInitContainerRunning,
-				Message:  fmt.Sprintf("init container %q (%d of %d) is running", status.Name, i+1, len(pod.Status.InitContainerStatuses)),
-				Hint:     logsHint(pod, status.Name),
-				Expected: true,
+				Reason:    trainer.ReasonInitContainerRunning,
+				Message:   fmt.Sprintf("init container %q (%d of %d) is running", status.Name, i+1, len(pod.Status.InitContainerStatuses)),
+				Container: status.Name,
+				Expected:  true,
 			}
 		case terminated != nil && terminated.ExitCode != 0:
 			return &Waiting{
-				Reason:  trainer.ReasonInitContainerFailed,
-				Message: "init " + describeExit(status.Name, terminated),
-				Hint:    logsHint(pod, status.Name),
+				Reason:    trainer.ReasonInitContainerFailed,
+				Message:   "init " + describeExit(status.Name, terminated),
+				Container: status.Name,
 			}
 		}
 	}
 
 	for i := range pod.Status.ContainerStatuses {
 		if status := &pod.Status.ContainerStatuses[i]; hasStartError(status) {
-			return getContainerWaitingState(pod, status)
+			return getContainerWaitingState(status)
 		}
 	}
 
 	if pod.Status.Phase != corev1.PodRunning {
 		return &Waiting{
-			Reason:   reasonCreating,
+			Reason:   ReasonCreating,
 			Message:  "the kubelet is setting up the pod's volumes and pulling its images",
 			Expected: true,
 		}
@@ -115,7 +116,6 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 		return &Waiting{
 			Reason:  corev1.PodReasonSchedulingGated,
 			Message: "the pod has scheduling gate " + gates[0].Name,
-			Hint:    "Check the controller that is responsible for removing the gate.",
 		}
 	}
 
@@ -138,25 +138,23 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 		return &Waiting{
 			Reason:  validReasonOr(c.Reason, corev1.PodReasonUnschedulable),
 			Message: strings.TrimSuffix(cause, "."),
-			Hint:    findHint(cause, schedulingHints),
 		}
 	}
 
 	return &Waiting{
 		Reason:   trainer.ReasonWaitingForScheduler,
 		Message:  fmt.Sprintf("scheduler %q has not processed the pod", pod.Spec.SchedulerName),
-		Hint:     "Check that the scheduler is running, and that the pod's ResourceClaims and PodGroup exist.",
 		Expected: true,
 	}
 }
 
 // getContainerWaitingState describes a container that the kubelet cannot start.
-func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiting {
+func getContainerWaitingState(status *corev1.ContainerStatus) *Waiting {
 	waiting := &Waiting{Reason: validReasonOr(status.State.Waiting.Reason, trainer.FailureStartError)}
 	detail := textutil.FirstLine(status.State.Waiting.Message)
 
 	switch last := status.LastTerminationState.Terminated; {
-	case slices.Contains(imageReasons, waiting.Reason):
+	case slices.Contains(ImageReasons, waiting.Reason):
 		// During backoff, the kubelet adds a prefix to the last pull error. Drop the prefix to keep the message stable.
 		if _, pullError, found := strings.Cut(detail, reasonImagePull+": "); found {
 			detail = pullError
@@ -167,18 +165,11 @@ func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *
 
 		waiting.Message = fmt.Sprintf("container %q cannot pull image %s: %s",
 			status.Name, textutil.FirstLine(status.Image), cmp.Or(detail, waiting.Reason))
-		waiting.Hint = "Verify that the image exists and can be pulled, or recreate the TrainJob with another image."
-		if waiting.Reason == reasonInvalidImage {
-			waiting.Hint = "Recreate the TrainJob with a valid image name."
-		}
-	case waiting.Reason == reasonCrashLoop && last != nil:
+	case waiting.Reason == ReasonCrashLoop && last != nil:
 		waiting.Message = describeExit(status.Name, last) + " and is crash looping"
-		waiting.Hint = logsHint(pod, status.Name) + " --previous"
+		waiting.Container = status.Name
 	default:
 		waiting.Message = fmt.Sprintf("container %q cannot start: %s", status.Name, cmp.Or(detail, waiting.Reason))
-		if waiting.Reason == reasonConfigError {
-			waiting.Hint = findHint(detail, referenceHints)
-		}
 	}
 
 	return waiting
@@ -197,7 +188,7 @@ func hasStartError(status *corev1.ContainerStatus) bool {
 	if waiting == nil || waiting.Reason == "" {
 		return false
 	}
-	return waiting.Reason != reasonInitializing && waiting.Reason != reasonCreating
+	return waiting.Reason != reasonInitializing && waiting.Reason != ReasonCreating
 }
 
 func isSidecar(pod *corev1.Pod, name string) bool {
@@ -216,8 +207,4 @@ func describeExit(container string, terminated *corev1.ContainerStateTerminated)
 	}
 
 	return text
-}
-
-func logsHint(pod *corev1.Pod, container string) string {
-	return fmt.Sprintf("Check its logs: kubectl logs -n %s %s -c %s", pod.Namespace, pod.Name, container)
 }

@@ -36,7 +36,7 @@ func TestGetWaitingState(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		pod string
-		// want is the expected prefix of "reason | message | hint", or "" for nil.
+		// want is the expected prefix of "reason | message | container", or "" for nil.
 		want string
 	}{
 		"ready":     {pod: scheduled(`phase: Running, containerStatuses: [{name: node, ready: true, state: {running: {}}}, {name: exited}]`)},
@@ -45,20 +45,20 @@ func TestGetWaitingState(t *testing.T) {
 		"new":       {`{status: {conditions: [{type: Ready, status: "False"}]}}`, "WaitingForScheduler"},
 		"unschedulable": {
 			`{status: {conditions: [{type: PodScheduled, status: "False", message: "0/3 nodes are available: 3 Insufficient cpu. preemption: no victims."}]}}`,
-			"Unschedulable | 0/3 nodes are available: 3 Insufficient cpu | Free up or add",
+			"Unschedulable | 0/3 nodes are available: 3 Insufficient cpu | .",
 		},
-		"gated": {`{spec: {schedulingGates: [{name: example.com/gate}]}}`, "SchedulingGated | the pod has scheduling gate example.com/gate | Check"},
+		"gated": {`{spec: {schedulingGates: [{name: example.com/gate}]}}`, "SchedulingGated | the pod has scheduling gate example.com/gate | ."},
 		"pull error": {
 			waiting(`reason: ErrImagePull, message: no such host`),
-			"ImagePullBackOff | container \"node\" cannot pull image x:1: no such host | Verify that the image",
+			"ImagePullBackOff | container \"node\" cannot pull image x:1: no such host | .",
 		},
 		"pull backoff": {
 			waiting(`reason: ImagePullBackOff, message: "Back-off pulling image: ErrImagePull: no such host"`),
-			"ImagePullBackOff | container \"node\" cannot pull image x:1: no such host | Verify that the image",
+			"ImagePullBackOff | container \"node\" cannot pull image x:1: no such host | .",
 		},
 		"missing Secret": {
 			waiting(`reason: CreateContainerConfigError, message: secret not found`),
-			"CreateContainerConfigError | container \"node\" cannot start: secret not found | Create the missing object",
+			"CreateContainerConfigError | container \"node\" cannot start: secret not found | .",
 		},
 		"other error": {
 			waiting(`reason: CrashLoopBackOff`),
@@ -67,18 +67,16 @@ func TestGetWaitingState(t *testing.T) {
 		"crash loop with a traceback": {
 			scheduled(`containerStatuses: [{name: node, state: {waiting: {reason: CrashLoopBackOff}},
 				lastState: {terminated: {exitCode: 1, message: "Traceback (most recent call last):\n  File train.py\nKeyError: 7\ntrain.py FAILED"}}}]`),
-			"CrashLoopBackOff | container \"node\" exited with code 1 (KeyError: 7) and is crash looping | " +
-				"Check its logs: kubectl logs -n ns p -c node --previous",
+			"CrashLoopBackOff | container \"node\" exited with code 1 (KeyError: 7) and is crash looping | node",
 		},
 		"crash loop": {
 			scheduled(`containerStatuses: [{name: node, state: {waiting: {reason: CrashLoopBackOff}},
 				lastState: {terminated: {exitCode: 2, message: "loading\nno data"}}}]`),
-			"CrashLoopBackOff | container \"node\" exited with code 2 (no data) and is crash looping | " +
-				"Check its logs: kubectl logs -n ns p -c node --previous",
+			"CrashLoopBackOff | container \"node\" exited with code 2 (no data) and is crash looping | node",
 		},
 		"init container failed": {
 			scheduled(`initContainerStatuses: [{name: fetch, state: {terminated: {exitCode: 1, message: "{}"}}}]`),
-			"InitContainerFailed | init container \"fetch\" exited with code 1 | Check its logs: kubectl logs -n ns p -c fetch",
+			"InitContainerFailed | init container \"fetch\" exited with code 1 | fetch",
 		},
 		"init container cannot start": {
 			scheduled(`initContainerStatuses: [{name: fetch, state: {waiting: {reason: InvalidImageName}}}]`),
@@ -86,7 +84,7 @@ func TestGetWaitingState(t *testing.T) {
 		},
 		"init container running": {
 			scheduled(`initContainerStatuses: [{name: proxy, state: {running: {}}}, {name: fetch, state: {running: {}}}]`),
-			"InitContainerRunning | init container \"fetch\" (2 of 2) is running | Check its logs",
+			"InitContainerRunning | init container \"fetch\" (2 of 2) is running | fetch",
 		},
 		"creating":     {waiting(`reason: ContainerCreating`), "ContainerCreating | the kubelet is setting up the pod's volumes and pulling its images | ."},
 		"initializing": {waiting(`reason: PodInitializing`), "ContainerCreating"},
@@ -100,7 +98,7 @@ func TestGetWaitingState(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := ""
 			if w := GetWaitingState(parse[corev1.Pod](t, tc.pod)); w != nil {
-				got = w.Reason + " | " + w.Message + " | " + w.Hint + "."
+				got = w.Reason + " | " + w.Message + " | " + w.Container + "."
 			}
 			if !strings.HasPrefix(got, tc.want) || (got == "") != (tc.want == "") {
 				t.Errorf("Got %q, want %q", got, tc.want)

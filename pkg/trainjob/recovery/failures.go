@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/errortext"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
@@ -75,7 +76,7 @@ func kindOfError(f *trainer.Failure) kind {
 		return kindPreflight
 	case f.Reason == trainer.FailureOOMKilled, f.Reason == trainer.FailureEvicted:
 		return kindOutOfResources
-	case f.Rank != nil, f.Category == trainer.CategoryStall, trainjob.LastException(f.Message) != "":
+	case f.Rank != nil, f.Category == trainer.CategoryStall, errortext.LastException(f.Message) != "":
 		return kindException
 	}
 

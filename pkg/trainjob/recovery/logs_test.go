@@ -3,7 +3,6 @@ package recovery_test
 import (
 	"testing"
 
-	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
@@ -60,7 +59,7 @@ func TestCauseInLogs(t *testing.T) {
 			d := recovery.Decide(in)
 			for range tc.logs { // Each log can lead to another.
 				for _, f := range append(d.Suspects, d.LastFailure) {
-					if logError := podinfo.FindLogError(f, tc.logs[f.Pod], nil); logError != nil {
+					if logError := recovery.FindLogError(f, tc.logs[f.Pod], nil); logError != nil {
 						in.LogErrors = append(in.LogErrors, logError)
 					}
 				}

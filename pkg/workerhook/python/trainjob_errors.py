@@ -8,16 +8,9 @@ import threading
 import traceback
 
 from trainjob_output import optional
+from trainjob_patterns import PEER_ERROR_PATTERN
 from trainjob_stack import USER, Frame, locate, origin, to_frames
 
-# Matches an exception that only says that another process has gone away or did not respond in time.
-PEER_ERROR_PATTERN = (
-    r"Connection closed by peer|gloo.*(Connection reset by peer|Broken pipe|Timed out waiting|Application timeout)"
-    r"|ncclRemoteError|remote process exited|collective operation timeout|NCCL communicator was aborted|retrieving ncclUniqueId"
-    r"|^(torch.distributed.)?Dist(Network|Store)Error|is killed by signal: Terminated"
-    r"|(failed to pass|timed out in|successfully reached) monitoredBarrier|^RuntimeError: Operation timed out!"
-    r"|failed on another rank|: [Aa]nother rank (has )?failed"
-)
 # Matches the exception with which PyTorch passes on that of a data loader worker. The groups are the frames and the error of
 # the last traceback in its message.
 RERAISED_PATTERN = r"Caught \w+ .*\nOriginal [\s\S]*Traceback \(most recent call last\):\n((?: .*\n)+)(.+)"

@@ -8,6 +8,8 @@ import os
 import re
 import threading
 
+from trainjob_patterns import NUMBER_PATTERN
+
 # The kinds of result.
 EXCEPTION = "Exception"
 EXIT = "Exit"
@@ -189,7 +191,7 @@ class TerminationLog:
 
 def without_values(summary):
     """Removes all numbers except line numbers. The same error has other sizes, indexes and devices on each rank."""
-    return re.sub(r"(\.py:\d+)|0x[0-9a-f]+|\d+", r"\1", summary)
+    return re.sub(NUMBER_PATTERN, r"\1", summary)
 
 
 def last_lines(text, max_bytes):

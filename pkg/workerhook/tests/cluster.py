@@ -16,6 +16,7 @@ import time
 import unittest
 
 SOURCE = pathlib.Path(__file__).resolve().parent.parent / "python"
+PATTERNS = SOURCE.parents[1] / "errortext/error_patterns.txt"
 TORCHRUN = [sys.executable, "-m", "torch.distributed.run"]
 TIMEOUT_SECONDS = 300
 
@@ -48,6 +49,7 @@ def has_gloo_flight_recorder():
 def install_hook(directory, interpreter="/bin/sh"):
     """Copies the hook as the controller mounts it, and returns the value of PYTHON_EXEC."""
     hook = shutil.copytree(SOURCE, directory / "hook", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copy(PATTERNS, hook)
     executable = hook / "python"
     executable.write_text(f"#!{interpreter} {hook}/launch.py\n")
     executable.chmod(0o755)

@@ -1,4 +1,4 @@
-package podinfo
+package errortext
 
 import (
 	"cmp"
@@ -8,13 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/sets"
-
-	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/textutil"
-	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 var (
@@ -40,32 +34,37 @@ const maxCleanupTime = 10 * time.Second
 // maxErrorBeforeLocation is the number of bytes of an error that leave space for its location in a one-line summary.
 const maxErrorBeforeLocation = 200
 
-// LogError is an error that a container's log shows, but its termination message does not. The kubelet keeps only 2 KiB of
-// a log, which torchrun's report on several workers fills.
+// LogError is the error that ended a container, according to its log.
 type LogError struct {
-	failure *trainer.Failure
-	line    string
-	rank    *int32
+	// Line describes the error in one line.
+	Line string
+	// Rank is the global rank of the process, or nil if it is unknown.
+	Rank *int32
+	// MultipleRanks is true if other processes ended in the same way.
+	MultipleRanks bool
 	// location is the line of Python code at which the process crashed, or "".
 	location string
-	// multipleRanks is true if other processes ended in the same way.
-	multipleRanks bool
 }
 
-// FindLogError returns the error in the end of the log of a failed container. It returns nil if there is none, or if the
-// failure already names its error. printTimes maps a line to the time at which it was printed. Lines without a time count as recent.
-func FindLogError(f *trainer.Failure, log string, printTimes map[string]time.Time) *LogError {
-	if !needsLog(f) {
-		return nil
+// Summary returns the error and, if it is known, the line of code at which the process crashed.
+func (e *LogError) Summary() string {
+	if e.location == "" {
+		return e.Line
 	}
 
+	return textutil.FirstLine(textutil.Truncate(e.Line, maxErrorBeforeLocation) + " at " + e.location)
+}
+
+// FindInLog returns the error in the end of the log of a container that has exited with exitCode, or nil if there is none.
+// printTimes maps a line to the time at which it was printed. Lines without a time count as recent.
+func FindInLog(log string, printTimes map[string]time.Time, exitCode int32) *LogError {
 	// If a worker was killed, its siblings raise the exceptions.
-	killed := findKilledWorker(f, log)
-	if killed != nil && !strings.Contains(killed.line, "SIGABRT") {
+	killed := findKilledWorker(log)
+	if killed != nil && !strings.Contains(killed.Line, "SIGABRT") {
 		return killed
 	}
 	const exitCodeSIGKILL = 137
-	if *f.ExitCode == exitCodeSIGKILL {
+	if exitCode == exitCodeSIGKILL {
 		return nil
 	}
 
@@ -83,14 +82,13 @@ func FindLogError(f *trainer.Failure, log string, printTimes map[string]time.Tim
 	}
 
 	found := &LogError{
-		failure:       f,
-		line:          textutil.FirstLine(text),
-		rank:          parseRank(firstSubmatch(rankPrefixRegexp, lines[at])),
-		multipleRanks: countRanks(lines, text) > 1,
+		Line:          textutil.FirstLine(text),
+		Rank:          parseRank(firstSubmatch(rankPrefixRegexp, lines[at])),
+		MultipleRanks: countRanks(lines, text) > 1,
 	}
 	if killed != nil {
-		found.rank = cmp.Or(found.rank, killed.rank)
-		found.location = workerhook.FirstCrashLocation(strings.Join(lines[at:], "\n"))
+		found.Rank = cmp.Or(found.Rank, killed.Rank)
+		found.location = firstCrashLocation(strings.Join(lines[at:], "\n"))
 	}
 
 	return found
@@ -99,7 +97,7 @@ func FindLogError(f *trainer.Failure, log string, printTimes map[string]time.Tim
 func nativeError(line string) string { return firstSubmatch(nativeErrorRegexp, line) }
 
 func pythonOrNativeError(line string) string {
-	return cmp.Or(firstSubmatch(exitRegexp, line), trainjob.LastException(line), nativeError(line))
+	return cmp.Or(firstSubmatch(exitRegexp, line), LastException(line), nativeError(line))
 }
 
 // omitHandledErrors removes the lines that were printed long before the first deliberate exit, because training has continued after
@@ -118,7 +116,7 @@ func omitHandledErrors(lines []string, printTimes map[string]time.Time) []string
 		printed, found := printTimes[line]
 		isOld := found && exitTime.Sub(printed) > maxCleanupTime
 
-		return isOld && !peerErrorRegexp.MatchString(line) && !report.HardwareErrorRegexp.MatchString(line)
+		return isOld && !IsPeerError(line) && !IsHardwareError(line)
 	})
 }
 
@@ -128,7 +126,7 @@ func findErrorLine(lines []string, errorOf func(line string) string) (found stri
 	var foundExit bool
 	for i, line := range slices.Backward(lines) {
 		text := errorOf(line)
-		if text == "" && foundExit && peerErrorRegexp.MatchString(line) {
+		if text == "" && foundExit && IsPeerError(line) {
 			text = line // The script has printed only the message of its exception.
 		}
 		if text == "" {
@@ -138,7 +136,7 @@ func findErrorLine(lines []string, errorOf func(line string) string) (found stri
 		found = text
 		index = i
 		foundExit = exitRegexp.MatchString(line)
-		if !foundExit && !peerErrorRegexp.MatchString(text) {
+		if !foundExit && !IsPeerError(text) {
 			break
 		}
 	}
@@ -148,35 +146,19 @@ func findErrorLine(lines []string, errorOf func(line string) string) (found stri
 
 // countRanks returns the number of processes that have printed a text.
 func countRanks(lines []string, text string) int {
-	ranks := sets.New[string]()
+	ranks := map[string]bool{}
 	for _, line := range lines {
 		if strings.HasSuffix(line, text) {
-			ranks.Insert(firstSubmatch(rankPrefixRegexp, line))
+			ranks[firstSubmatch(rankPrefixRegexp, line)] = true
 		}
 	}
+	delete(ranks, "")
 
-	return ranks.Delete("").Len()
-}
-
-// needsLog reports whether a container has exited without naming an error of its own.
-func needsLog(f *trainer.Failure) bool {
-	if f.ExitCode == nil || f.Rank != nil || f.Container == trainer.ContainerPreflight {
-		return false
-	}
-
-	switch f.Reason {
-	case trainer.FailurePeerFailed:
-		return true // The peer can be in the same pod.
-	case trainer.FailureError, trainer.FailureGPUHardwareError, trainer.FailureDeviceUnhealthy:
-		exception := trainjob.LastException(f.Message)
-		return exception == "" || exception != trainjob.LastError(f.Message)
-	}
-
-	return false
+	return len(ranks)
 }
 
 // findKilledWorker returns the signal that killed one of torchrun's workers, or nil. torchrun lists the first failure last.
-func findKilledWorker(f *trainer.Failure, log string) *LogError {
+func findKilledWorker(log string) *LogError {
 	matches := signalRegexp.FindAllStringSubmatch(log, -1)
 	for _, match := range slices.Backward(matches) {
 		// torchrun stops the other workers with SIGTERM, and kills them if they ignore it.
@@ -186,47 +168,19 @@ func findKilledWorker(f *trainer.Failure, log string) *LogError {
 		}
 
 		killed := &LogError{
-			failure:  f,
-			line:     textutil.FirstLine(match[2]),
-			rank:     parseRank(match[1]),
-			location: workerhook.CrashLocation(log, match[2]),
+			Line:     textutil.FirstLine(match[2]),
+			Rank:     parseRank(match[1]),
+			location: crashLocation(log, match[2]),
 		}
 		// After one rank's error, NCCL's watchdog aborts the others too.
-		if !strings.Contains(killed.line, "SIGABRT") {
-			killed.multipleRanks = slices.ContainsFunc(matches, func(other []string) bool { return other[1] != match[1] && other[2] == match[2] })
+		if !strings.Contains(killed.Line, "SIGABRT") {
+			killed.MultipleRanks = slices.ContainsFunc(matches, func(other []string) bool { return other[1] != match[1] && other[2] == match[2] })
 		}
 
 		return killed
 	}
 
 	return nil
-}
-
-// Explain returns a copy of a failure that names the error. It returns nil if the log belongs to another failure.
-func (e *LogError) Explain(f *trainer.Failure) *trainer.Failure {
-	sameExit := f.Pod == e.failure.Pod && f.Container == e.failure.Container && f.Time.Equal(&e.failure.Time)
-	if !sameExit || !needsLog(f) {
-		return nil
-	}
-
-	explained := f.DeepCopy()
-	explained.Message = e.line
-	explained.Rank = e.rank
-	explained.MultipleRanks = e.multipleRanks
-	if e.location != "" {
-		explained.Message = textutil.FirstLine(textutil.Truncate(e.line, maxErrorBeforeLocation) + " at " + e.location)
-	}
-
-	switch {
-	case f.Reason != trainer.FailureError && f.Reason != trainer.FailurePeerFailed: // It is already classified.
-	case peerErrorRegexp.MatchString(e.line):
-		explained.Reason = trainer.FailurePeerFailed
-	default:
-		explained.Reason = trainer.FailureError
-		ClassifyHardwareError(explained, e.line)
-	}
-
-	return explained
 }
 
 // firstSubmatch returns the text of the only group that matches, or "".

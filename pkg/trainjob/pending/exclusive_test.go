@@ -1,4 +1,4 @@
-package podinfo
+package pending
 
 import (
 	"testing"
@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -17,7 +18,7 @@ func TestExclusivePlacement(t *testing.T) {
 	lost := builders.MarkTerminating(builders.Time(0))
 	scheduled := builders.Pod(js, "leader")
 	unschedulable := builders.Pod(js, "leader", builders.MarkUnschedulable("2 node(s) didn't match pod affinity rules"))
-	rejection := &Event{Message: `Error creating: admission webhook "vpod.kb.io" denied the request: follower pod node selector not set`}
+	rejection := &podinfo.Event{Message: `Error creating: admission webhook "vpod.kb.io" denied the request: follower pod node selector not set`}
 
 	for name, tc := range map[string]struct {
 		leader *corev1.Pod
@@ -30,17 +31,17 @@ func TestExclusivePlacement(t *testing.T) {
 		"a lost pod has no exclusive place": {leader: unschedulable, old: builders.Pod(js, "old", lost), want: "Unschedulable leader"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			children := Children{
-				Jobs:   []*Job{{Identity: Identity{Name: "a-node-0", UID: "job"}, MissingPods: true}},
-				Pods:   []*Pod{FromPod(tc.leader)},
-				Events: map[types.UID]*Event{"job": rejection},
+			children := podinfo.Children{
+				Jobs:   []*podinfo.Job{{Identity: podinfo.Identity{Name: "a-node-0", UID: "job"}, MissingPods: true}},
+				Pods:   []*podinfo.Pod{podinfo.FromPod(tc.leader)},
+				Events: map[types.UID]*podinfo.Event{"job": rejection},
 			}
 			if tc.old != nil {
-				children.OldPods = []*Pod{FromPod(tc.old)}
+				children.OldPods = []*podinfo.Pod{podinfo.FromPod(tc.old)}
 			}
 
-			summary, _ := Summarize(job, js, children, builders.Time(100))
-			expectEqual(t, "blocker", tc.want, summary.BlockedBy.Reason+" "+summary.BlockedBy.Name)
+			blocker, _ := Blocker(job, js, children, builders.Time(100))
+			expectEqual(t, "blocker", tc.want, blocker.Reason+" "+blocker.Name)
 		})
 	}
 }

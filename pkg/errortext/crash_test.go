@@ -1,4 +1,4 @@
-package workerhook
+package errortext
 
 import (
 	"strings"

@@ -1,6 +1,15 @@
-package podinfo
+package pending
 
-import "regexp"
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
 
 // hint maps a Kubernetes error message to a suggested fix. Hints do not affect controller behavior.
 type hint struct {
@@ -39,6 +48,32 @@ var referenceHints = []hint{
 		cause: regexp.MustCompile(`couldn't find key|non-existent \w+ key`),
 		text:  "Add the missing key, or fix the reference and recreate the TrainJob.",
 	},
+}
+
+// hint returns a sentence that suggests a fix, or "" if there is no better advice than to read the pod's events.
+func (p waitingPod) hint(namespace string) string {
+	logs := fmt.Sprintf("Check its logs: kubectl logs -n %s %s -c %s", namespace, p.name, p.Container)
+
+	switch {
+	case p.fromEvent, p.Reason == podinfo.ReasonConfigError:
+		return findHint(p.Message, referenceHints)
+	case p.Reason == corev1.PodReasonSchedulingGated:
+		return "Check the controller that is responsible for removing the gate."
+	case p.Reason == trainer.ReasonWaitingForScheduler:
+		return "Check that the scheduler is running, and that the pod's ResourceClaims and PodGroup exist."
+	case p.Reason == corev1.PodReasonUnschedulable, p.Reason == corev1.PodReasonSchedulerError:
+		return findHint(p.Message, schedulingHints)
+	case p.Reason == podinfo.ReasonInvalidImage:
+		return "Recreate the TrainJob with a valid image name."
+	case slices.Contains(podinfo.ImageReasons, p.Reason):
+		return "Verify that the image exists and can be pulled, or recreate the TrainJob with another image."
+	case p.Container == "":
+		return ""
+	case p.Reason == podinfo.ReasonCrashLoop:
+		return logs + " --previous"
+	}
+
+	return logs
 }
 
 // findHint returns the first hint that matches the message, or "" if none matches.

@@ -1,4 +1,4 @@
-package workerhook
+package errortext
 
 import (
 	"fmt"
@@ -23,9 +23,9 @@ var (
 	libraryRegexp = regexp.MustCompile(`-packages/|/lib(64)?/python3|/torchinductor_|/trainjob-hook/|^<`)
 )
 
-// CrashLocation returns the line at which a worker received a signal such as "SIGSEGV", as in "data.py:17 in decode". The stacks
+// crashLocation returns the line at which a worker received a signal such as "SIGSEGV", as in "data.py:17 in decode". The stacks
 // in a log do not name their process, so it returns "" unless all of them have the same line.
-func CrashLocation(log, signal string) string {
+func crashLocation(log, signal string) string {
 	dumps := strings.Split(log, dumpPrefix)[1:]
 	if len(dumps) == 0 || !crashSignalRegexp.MatchString(signal) {
 		return ""
@@ -41,8 +41,8 @@ func CrashLocation(log, signal string) string {
 	return location
 }
 
-// FirstCrashLocation is like CrashLocation, for a log that starts with the last line that the worker printed before it crashed.
-func FirstCrashLocation(log string) string {
+// firstCrashLocation is like crashLocation, for a log that starts with the last line that the worker printed before it crashed.
+func firstCrashLocation(log string) string {
 	_, dumps, _ := strings.Cut(log, dumpPrefix)
 	first, _, _ := strings.Cut(dumps, dumpPrefix)
 

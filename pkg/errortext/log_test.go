@@ -1,4 +1,4 @@
-package podinfo
+package errortext
 
 import (
 	"cmp"
@@ -6,12 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-func TestFindLogError(t *testing.T) {
+func TestFindInLog(t *testing.T) {
 	entry := func(rank int, traceback string) string {
 		return fmt.Sprintf("  rank      : %d (local_rank: 1)\n  exitcode  : -1 (pid: 9)\n  error_file: <N/A>\n  traceback : %s\n", rank, traceback)
 	}
@@ -45,113 +42,104 @@ Thread 0x00007f02 (most recent call first):
 	for name, tc := range map[string]struct {
 		// old is a line that was printed a minute before the rest.
 		old string
-		// earlier is the part of the log that the termination message lacks.
+		// earlier precedes message, which is the launcher's report.
 		earlier, message string
 		exitCode         int32
 		want             string
 	}{
 		"CUDA error": {
 			earlier: "\r 42%|CUDA error: misaligned address\n" + sibling, message: aborted,
-			want: "Error: CUDA error: misaligned address (rank 5)",
+			want: "CUDA error: misaligned address (rank 5)",
 		},
 		"segmentation fault": {
 			earlier: stack + sibling, message: crashed,
-			want: "Error: Signal 11 (SIGSEGV) at data.py:17 in decode (rank 5)",
+			want: "Signal 11 (SIGSEGV) at data.py:17 in decode (rank 5)",
 		},
 		"abort in a native thread": {
 			earlier: watchdog + "CUDA error: misaligned address\n" + threads + stack, message: aborted,
-			want: "Error: CUDA error: misaligned address at train.py:30 in step (rank 7)",
+			want: "CUDA error: misaligned address at train.py:30 in step (rank 7)",
 		},
 		"abort in a Python thread": {
 			earlier: strings.Replace(threads, "Thread", "Current thread", 1), message: aborted,
-			want: "Error: Signal 6 (SIGABRT) at prefetch.py:4 in run (rank 5)",
+			want: "Signal 6 (SIGABRT) at prefetch.py:4 in run (rank 5)",
 		},
 		"same crash on several ranks": {
 			earlier: stack + stack, message: strings.Replace(crashed, "5", "6", 1) + crashed,
-			want: "Error: Signal 11 (SIGSEGV) at data.py:17 in decode (several ranks)",
+			want: "Signal 11 (SIGSEGV) at data.py:17 in decode (several ranks)",
 		},
 		"same exit on several ranks": {
 			earlier: exit + strings.Replace(exit, "rank3", "rank2", 1), message: stopped,
-			want: "Error: SystemExit: 2 at train.py:7 in main (several ranks)",
+			want: "SystemExit: 2 at train.py:7 in main (several ranks)",
 		},
 		"crashes at different lines": {
 			earlier: stack + strings.Replace(stack, "17", "18", 1), message: crashed,
-			want: "Error: Signal 11 (SIGSEGV) (rank 5)",
+			want: "Signal 11 (SIGSEGV) (rank 5)",
 		},
 		"stack of another process": {
 			earlier: stack + exit, message: killed,
-			want: "Error: Signal 9 (SIGKILL) (rank 5)",
+			want: "Signal 9 (SIGKILL) (rank 5)",
 		},
 		"deliberate exit": {
 			earlier: exit + sibling, message: stopped,
-			want: "Error: SystemExit: 2 at train.py:7 in main (rank 3)",
+			want: "SystemExit: 2 at train.py:7 in main (rank 3)",
 		},
 		"exit after a printed exception": {
 			earlier: "KeyError: 1\n" + exit, message: stopped,
-			want: "Error: KeyError: 1 (pod p)",
+			want: "KeyError: 1",
 		},
 		"exit after a peer error": {
 			earlier: sibling + exit, message: stopped,
-			want: "PeerFailed: Lost contact with another process: RuntimeError: Connection closed by peer (rank 2)",
+			want: "RuntimeError: Connection closed by peer (rank 2)",
 		},
 		"exit after the message of a peer error": {
 			earlier: "failed: Connection closed by peer\n" + exit, message: stopped,
-			want: "PeerFailed: Lost contact with another process: failed: Connection closed by peer (pod p)",
+			want: "failed: Connection closed by peer",
 		},
 		"exit long after a handled error": {
 			old: "[rank2] skipping a batch: CUDA error: out of memory", earlier: exit, message: stopped,
-			want: "Error: SystemExit: 2 at train.py:7 in main (rank 3)",
+			want: "SystemExit: 2 at train.py:7 in main (rank 3)",
 		},
 		"exit after a peer error, long after a handled error": {
 			old: "OSError: retrying", earlier: sibling + exit, message: stopped,
-			want: "PeerFailed: Lost contact with another process: RuntimeError: Connection closed by peer (rank 2)",
+			want: "RuntimeError: Connection closed by peer (rank 2)",
 		},
 		"exit long after a peer error": {
 			old: "failed: Connection closed by peer", earlier: exit, message: stopped,
-			want: "PeerFailed: Lost contact with another process: failed: Connection closed by peer (pod p)",
+			want: "failed: Connection closed by peer",
 		},
 		"exit long after a hardware error": {
 			old: "CUDA error: uncorrectable ECC error encountered", earlier: exit, message: stopped,
-			want: "GPUHardwareError: CUDA error: uncorrectable ECC error encountered (pod p)",
+			want: "CUDA error: uncorrectable ECC error encountered",
 		},
 		"slow shutdown without the hook": {
 			old: "[rank3]: KeyError: 1", earlier: sibling, message: stopped,
-			want: "Error: KeyError: 1 (rank 3)",
+			want: "KeyError: 1 (rank 3)",
 		},
 		"too many threads to list the main one": {
 			earlier: threads + "...\n", message: aborted,
-			want: "Error: Signal 6 (SIGABRT) (rank 5)",
+			want: "Signal 6 (SIGABRT) (rank 5)",
 		},
 		"hardware error": {
 			earlier: watchdog + "CUDA error: uncorrectable ECC error encountered\n", message: aborted,
-			want: "GPUHardwareError: CUDA error: uncorrectable ECC error encountered (rank 7)",
+			want: "CUDA error: uncorrectable ECC error encountered (rank 7)",
 		},
 		"collective timeout": {
 			earlier: watchdog + "Watchdog caught collective operation timeout: WorkNCCL\n", message: aborted,
-			want: "PeerFailed: Lost contact with another process: Watchdog caught collective operation timeout: WorkNCCL (rank 7)",
+			want: "Watchdog caught collective operation timeout: WorkNCCL (rank 7)",
 		},
-		"exception without the hook": {earlier: "[rank3]: KeyError: 1\n" + sibling, message: stopped, want: "Error: KeyError: 1 (rank 3)"},
+		"exception without the hook": {earlier: "[rank3]: KeyError: 1\n" + sibling, message: stopped, want: "KeyError: 1 (rank 3)"},
 		"sibling that ignores SIGTERM": {
 			earlier: "[rank3]: KeyError: 1\nUnable to shutdown process 9 via 15, forcefully exiting via 9\n", message: killed,
-			want: "Error: KeyError: 1 (rank 3)",
+			want: "KeyError: 1 (rank 3)",
 		},
-		"XLA":                                {earlier: "F0101 a.cc:1] Check failed: ok\n", message: "@ 0x7f", want: "Error: Check failed: ok (pod p)"},
-		"abort after a handled exception":    {earlier: "OSError: retrying\n", message: aborted, want: "Error: Signal 6 (SIGABRT) (rank 5)"},
-		"killed worker":                      {earlier: "CUDA error: handled\n", message: killed, want: "Error: Signal 9 (SIGKILL) (rank 5)"},
+		"XLA":                                {earlier: "F0101 a.cc:1] Check failed: ok\n", message: "@ 0x7f", want: "Check failed: ok"},
+		"abort after a handled exception":    {earlier: "OSError: retrying\n", message: aborted, want: "Signal 6 (SIGABRT) (rank 5)"},
+		"killed worker":                      {earlier: "CUDA error: handled\n", message: killed, want: "Signal 9 (SIGKILL) (rank 5)"},
 		"killed container":                   {earlier: "OSError: retrying\n", message: "step", exitCode: 137},
 		"exception long before the exit":     {earlier: "OSError: retrying\n" + strings.Repeat("step\n", maxLinesAfterError)},
-		"the message has the error":          {earlier: "CUDA error: handled\n", message: "KeyError: 1"},
-		"a rank that is too large is absent": {earlier: "[rank99999999999]: KeyError: 1\n", want: "Error: KeyError: 1 (pod p)"},
+		"a rank that is too large is absent": {earlier: "[rank99999999999]: KeyError: 1\n", want: "KeyError: 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			failure := &trainer.Failure{
-				Category: trainer.CategoryError,
-				Reason:   trainer.FailureError,
-				Message:  tc.message,
-				Pod:      "p",
-				ExitCode: new(cmp.Or(tc.exitCode, 1)),
-			}
-
 			log := tc.old + "\n" + tc.earlier + tc.message
 			printTimes := map[string]time.Time{}
 			for line := range strings.SplitSeq(log, "\n") {
@@ -160,14 +148,17 @@ Thread 0x00007f02 (most recent call first):
 			printTimes[tc.old] = time.Unix(0, 0)
 
 			var got string
-			if found := FindLogError(failure.DeepCopy(), log, printTimes); found != nil {
-				explained := found.Explain(failure)
-				got = explained.Reason + ": " + trainjob.DescribeFailure(explained)
-
-				failure.Pod = "other"
-				expectEqual(t, "explanation of another pod", nil, found.Explain(failure))
+			if found := FindInLog(log, printTimes, cmp.Or(tc.exitCode, 1)); found != nil {
+				got = found.Summary()
+				if found.MultipleRanks {
+					got += " (several ranks)"
+				} else if found.Rank != nil {
+					got += fmt.Sprintf(" (rank %d)", *found.Rank)
+				}
 			}
-			expectEqual(t, "cause", tc.want, got)
+			if got != tc.want {
+				t.Errorf("FindInLog() = %q, want %q", got, tc.want)
+			}
 		})
 	}
 }

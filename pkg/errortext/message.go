@@ -1,0 +1,84 @@
+package errortext
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+// exceptionPattern matches a Python exception with a message, or Python's error for a missing script. It skips torchrun's own
+// ChildFailedError, whose first line has no message.
+const exceptionPattern = `(?m)^(?:\[rank\d+\]:)? *([\w.]*(?:Error|Exception): \S.*)|: (can't open file .*)`
+
+var (
+	exceptionRegexp = regexp.MustCompile(exceptionPattern)
+	// fatalErrorRegexp also matches the signal that killed one of torchrun's workers.
+	fatalErrorRegexp = regexp.MustCompile(exceptionPattern + `|traceback : (Signal \d+ .*)`)
+	// torchrunExitCodeRegexp matches a worker that exited by itself in torchrun's error report.
+	torchrunExitCodeRegexp = regexp.MustCompile(`(?m)^ +exitcode +: (\d+)`)
+	errorWordRegexp        = regexp.MustCompile(`(?i)error|exception|fail|fatal|signal|exited|timeout|can't|cannot|not found|denied`)
+)
+
+// Summarize returns the last error in the end of a log, a summary of torchrun's error report, or the last line that contains text.
+func Summarize(message string) string {
+	if line := LastError(message); line != "" {
+		return LastLine(line)
+	}
+
+	if !strings.Contains(message, "Root Cause (first observed failure)") {
+		return LastLine(strings.TrimRight(message, "=-. \t\r\n")) // A launcher's report can end with a horizontal rule.
+	}
+	if code := torchrunExitCodeRegexp.FindStringSubmatch(message); code != nil {
+		return fmt.Sprintf("A worker process exited with code %s; see the pod's log for the error", code[1])
+	}
+
+	return "A worker process exited; see the pod's log for the error"
+}
+
+// LastLine returns the last line of text, truncated and without a trailing period.
+func LastLine(text string) string {
+	line := text[strings.LastIndexByte(text, '\n')+1:]
+	return textutil.FirstLine(strings.TrimSuffix(line, "."))
+}
+
+// LastError returns the last Python exception or fatal signal in a log, or "". Launchers such as torchrun and mpirun print
+// their own report after the error.
+func LastError(log string) (line string) {
+	for _, match := range fatalErrorRegexp.FindAllStringSubmatch(log, -1) {
+		// torchrun stops the other workers with SIGTERM, and can list one of them as the root cause.
+		if !strings.Contains(match[3], "SIGTERM") {
+			line = match[1] + match[2] + match[3]
+		}
+	}
+
+	return line
+}
+
+// LastException returns the last Python exception in a log, or "".
+func LastException(log string) (line string) {
+	for _, match := range exceptionRegexp.FindAllStringSubmatch(log, -1) {
+		line = match[1] + match[2]
+	}
+
+	return line
+}
+
+// RelevantText returns the part of the end of a log that describes why the container failed.
+func RelevantText(log string) string {
+	line := LastError(log)
+	if line == "" || strings.Contains(line, "SIGABRT") { // NCCL's watchdog logs its error and aborts.
+		return log
+	}
+
+	return line
+}
+
+// MentionsError distinguishes an error from the ordinary output that preceded a silent exit. Use it only to choose the wording.
+func MentionsError(line string) bool { return errorWordRegexp.MatchString(line) }
+
+// EndsWithSignalException reports whether the last error in a log is the one that torchrun raises when it receives a signal.
+func EndsWithSignalException(log string) bool {
+	return strings.Contains(LastError(log), "SignalException")
+}

@@ -1,0 +1,44 @@
+package errortext
+
+import "testing"
+
+func TestLastError(t *testing.T) {
+	// An abridged error report from torchrun 2.13, up to the traceback of the worker that failed first.
+	const report = `Traceback (most recent call last):
+  File "/usr/local/lib/python3.12/site-packages/torch/distributed/launcher/api.py", line 383, in launch_agent
+    raise ChildFailedError(
+` + "torch.distributed.elastic.multiprocessing.errors.ChildFailedError: " + `
+============================================================
+train.py FAILED
+------------------------------------------------------------
+Root Cause (first observed failure):
+[0]:
+  rank      : 1 (local_rank: 0)
+  traceback : `
+	const noTraceback = "To enable traceback see: https://pytorch.org/docs/stable/elastic/errors.html\n======"
+	for name, tc := range map[string]struct{ message, want string }{
+		"exception with @record": {
+			message: "[rank3]: RuntimeError: Connection closed by peer\n" + report + "Traceback (most recent call last):\n  ValueError: bad batch\n  \n======",
+			want:    "ValueError: bad batch",
+		},
+		"exception without @record": {
+			message: "[rank1]:     raise ValueError(\"bad batch\")\n[rank1]: ValueError: bad batch\n" + report + noTraceback,
+			want:    "ValueError: bad batch",
+		},
+		"exception with several lines": {
+			message: "torch.AcceleratorError: CUDA error: device-side assert triggered\nFor debugging consider passing CUDA_LAUNCH_BLOCKING=1",
+			want:    "torch.AcceleratorError: CUDA error: device-side assert triggered",
+		},
+		"signal after a handled exception": {
+			message: "OSError: retrying\n" + report + "Signal 9 (SIGKILL) received by PID 12\n======",
+			want:    "Signal 9 (SIGKILL) received by PID 12",
+		},
+		"only the report": {message: report + noTraceback},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got := LastError(tc.message); got != tc.want {
+				t.Errorf("LastError() = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}

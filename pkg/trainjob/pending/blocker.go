@@ -1,0 +1,304 @@
+package pending
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+// GracePeriod is how long pods must be blocked before the cause is reported in the TrainJob's status. Many
+// causes are transient, such as a volume whose ConfigMap is still propagating.
+const GracePeriod = 5 * time.Second
+
+// slowStartPeriod is the age after which a pod is reported as blocked even by a step that every pod takes, such as an image pull.
+const slowStartPeriod = time.Minute
+
+// slowPodInterval is how long the status may keep naming a slow pod that has started, while other pods have not.
+const slowPodInterval = 30 * time.Second
+
+// Blocker returns the value of status.blockedBy, which is nil if nothing keeps the pods from starting. js may be nil.
+// It also returns the delay after which the result can change even if no object does, or zero.
+func Blocker(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, now time.Time) (*trainer.Blocker, time.Duration) {
+	if !trainjob.JobSetActive(js) {
+		return nil, 0
+	}
+
+	current := job.Status.BlockedBy
+	blocker, requeueAfter := findBlocker(job, js, children, now)
+	gracePeriod := GracePeriod - trainjob.TimeInState(job, now)
+
+	switch {
+	case blocker == nil:
+		return nil, requeueAfter
+	case current != nil && isSameBlocker(current, blocker):
+		return current, requeueAfter
+	case current == nil && gracePeriod > 0:
+		return nil, gracePeriod
+	}
+
+	blocker = blocker.DeepCopy()
+	blocker.Time = metav1.NewTime(now).Rfc3339Copy()
+
+	return blocker, requeueAfter
+}
+
+// findBlocker returns what keeps the pods of an active JobSet from starting, or nil. It also returns the time until the
+// result changes, or zero.
+func findBlocker(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, now time.Time) (*trainer.Blocker, time.Duration) {
+	current := job.Status.BlockedBy
+	if blocker := jobSetBlocker(js, children, current); blocker != nil {
+		return blocker, 0
+	}
+	if trainjob.JobSetSuspended(js) || trainjob.IsSuspended(job) {
+		return nil, 0
+	}
+
+	rejection := jobBlocker(children, current)
+	if rejection != nil && rejection.Reason != trainer.ReasonWaitingForLeaderPod {
+		return rejection, 0
+	}
+
+	waiting, requeueAfter := podBlocker(js, children, current, now)
+	blocker := cmp.Or(children.UnschedulableGang, waiting, rejection)
+
+	unschedulable := blocker != nil && blocker.Reason == corev1.PodReasonUnschedulable
+	if unschedulable || rejection != nil {
+		if lost := lostExclusivePodBlocker(children, now); lost != nil {
+			return lost, 0
+		}
+	}
+
+	return blocker, requeueAfter
+}
+
+// lostExclusivePodBlocker returns a blocker for a lost pod that ties the new pods of its Job to its topology domain, or nil.
+func lostExclusivePodBlocker(children podinfo.Children, now time.Time) *trainer.Blocker {
+	lost := slices.DeleteFunc(slices.Concat(children.OldPods, children.Pods), func(pod *podinfo.Pod) bool {
+		return !pod.Exclusive || !pod.IsLost(now)
+	})
+	if len(lost) == 0 {
+		return nil
+	}
+
+	pod := slices.MinFunc(lost, func(a, b *podinfo.Pod) int { return cmp.Compare(a.Name, b.Name) })
+
+	return &trainer.Blocker{
+		Reason: trainer.ReasonPodStuckTerminating,
+		Kind:   trainer.BlockerKindPod,
+		Name:   pod.Name,
+		Message: fmt.Sprintf("The pods cannot move to another topology domain, because JobSet's exclusive placement ties them to "+
+			"lost pod %q on node %q. If the node is powered off, an administrator can taint it with node.kubernetes.io/out-of-service.",
+			pod.Name, pod.Node),
+	}
+}
+
+// followerRejectionRegexp matches the errors with which JobSet's exclusive placement delays all but the first pod of a Job.
+var followerRejectionRegexp = regexp.MustCompile(`follower pod node selector|this is an expected, transient error`)
+
+// describeRejection returns the reason and a hint for an error with which the API server rejected a Job or pod.
+func describeRejection(message string) (reason, hint string) {
+	switch {
+	case strings.Contains(message, "exceeded quota"):
+		return trainer.ReasonQuotaExceeded, "Creation will be retried. Reduce resource usage or increase the quota."
+	case followerRejectionRegexp.MatchString(message):
+		return trainer.ReasonWaitingForLeaderPod, "This is expected until the Job's first pod is scheduled to a node with the topology label."
+	}
+
+	return trainer.ReasonCreationFailed,
+		"Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
+}
+
+// jobSetBlocker returns a blocker if the JobSet controller fails to create a Job, Service or PersistentVolumeClaim. The cause is only
+// available in an Event, which can expire, so the current blocker is retained until a Job is created.
+func jobSetBlocker(js *jobset.JobSet, children podinfo.Children, current *trainer.Blocker) *trainer.Blocker {
+	replicas := 0
+	for i := range js.Spec.ReplicatedJobs {
+		replicas += int(js.Spec.ReplicatedJobs[i].Replicas)
+	}
+
+	if len(children.Jobs) >= replicas {
+		return nil
+	}
+
+	wasBlocked := current != nil && current.Kind == trainer.BlockerKindJobSet
+
+	var blocker *trainer.Blocker
+	if event := children.Events[js.UID]; event != nil {
+		// The JobSet controller joins the per-Job errors in random order. Sort them and use the first one to keep the
+		// message stable.
+		firstError := slices.Min(strings.Split(strings.TrimSpace(event.Message), "\n"))
+		reason, hint := describeRejection(firstError)
+		blocker = &trainer.Blocker{
+			Reason:  reason,
+			Kind:    trainer.BlockerKindJobSet,
+			Name:    js.Name,
+			Message: fmt.Sprintf("JobSet %q cannot create resources (%s): %s. %s", js.Name, event.Reason, firstError, hint),
+			Time:    metav1.NewTime(event.Time),
+		}
+	} else if wasBlocked && !current.Time.Before(&js.CreationTimestamp) {
+		blocker = current
+	}
+
+	if blocker == nil {
+		return nil
+	}
+
+	jobCreatedSince := slices.ContainsFunc(children.Jobs, func(job *podinfo.Job) bool { return job.CreationTimestamp.After(blocker.Time.Time) })
+	if jobCreatedSince {
+		return nil
+	}
+
+	return blocker
+}
+
+// quotedPodNameRegexp matches the pod name at the start of an API error.
+var quotedPodNameRegexp = regexp.MustCompile(`^(pods?|Pod) "[^"]+"`)
+
+// jobBlocker returns a blocker for the first Job that fails to create pods. The cause is only available in an Event,
+// which can expire, so the current blocker is retained while the Job has fewer pods than expected.
+func jobBlocker(children podinfo.Children, current *trainer.Blocker) *trainer.Blocker {
+	var first *trainer.Blocker
+	for _, job := range children.Jobs {
+		isLater := first != nil && first.Name < job.Name
+		if !job.MissingPods || isLater {
+			continue
+		}
+
+		wasBlocked := current != nil && current.Kind == trainer.BlockerKindJob && current.Name == job.Name
+		if event := children.Events[job.UID]; event != nil {
+			// Every retry uses a new pod name. Replace it to keep the message stable.
+			cause := quotedPodNameRegexp.ReplaceAllString(strings.TrimPrefix(event.Message, "Error creating: "), `$1 "`+job.Name+`-*"`)
+			reason, hint := describeRejection(cause)
+			first = &trainer.Blocker{
+				Reason:  reason,
+				Kind:    trainer.BlockerKindJob,
+				Name:    job.Name,
+				Message: fmt.Sprintf("Job %q cannot create pods: %s. %s", job.Name, cause, hint),
+			}
+		} else if wasBlocked && !current.Time.Before(&job.CreationTimestamp) {
+			first = current
+		}
+	}
+
+	return first
+}
+
+// podBlocker returns a blocker for a pod that is not ready. It prefers a pod with a problem to pods that are only slow. It also
+// returns the time until the result changes, or zero.
+func podBlocker(js *jobset.JobSet, children podinfo.Children, current *trainer.Blocker, now time.Time) (*trainer.Blocker, time.Duration) {
+	var problems, starting []waitingPod
+	attempt := trainjob.JobSetAttempt(js)
+	for _, pod := range children.Pods {
+		if pod.Waiting == nil || pod.Attempt != attempt || !pod.DeletionTimestamp.IsZero() {
+			continue
+		}
+
+		candidate := waitingPod{name: pod.Name, created: pod.CreationTimestamp.Time, Waiting: pod.Waiting}
+		switch event := children.Events[pod.UID]; {
+		case event != nil && pod.Preparing:
+			candidate.Waiting = &podinfo.Waiting{Reason: event.Reason, Message: textutil.FirstLine(event.Message)}
+			candidate.fromEvent = true
+			problems = append(problems, candidate)
+		case !pod.Waiting.Expected:
+			problems = append(problems, candidate)
+		default:
+			starting = append(starting, candidate)
+		}
+	}
+
+	if len(problems) > 0 {
+		return selectPod(problems, current).blocker(js.Namespace, "is blocked"), 0
+	}
+
+	return slowStartBlocker(js.Namespace, starting, current, now)
+}
+
+// slowStartBlocker returns a blocker once the newest of the starting pods has reached slowStartPeriod. It also returns the time
+// until the result changes. While pods start one after another, it names another pod only once per slowPodInterval.
+func slowStartBlocker(namespace string, starting []waitingPod, current *trainer.Blocker, now time.Time) (*trainer.Blocker, time.Duration) {
+	if len(starting) == 0 {
+		return nil, 0
+	}
+
+	pod := newestPod(starting)
+	if untilSlow := pod.created.Add(slowStartPeriod).Sub(now); untilSlow > 0 {
+		return nil, untilSlow
+	}
+
+	if current != nil && IsSlowStart(current) {
+		pod = selectPod(starting, current)
+		if wait := current.Time.Add(slowPodInterval).Sub(now); wait > 0 && pod.name != current.Name {
+			return current, wait
+		}
+	}
+
+	return pod.blocker(namespace, "is not ready yet"), 0
+}
+
+// waitingPod is a candidate for status.blockedBy.
+type waitingPod struct {
+	name    string
+	created time.Time
+	// fromEvent is true if an Event reports the problem, rather than the pod's status.
+	fromEvent bool
+	*podinfo.Waiting
+}
+
+// selectPod returns the first pod by name, and then that same pod for as long as it waits. Its successor is the newest pod,
+// which probably starts last, so that the status is not written again for each pod that starts.
+func selectPod(pods []waitingPod, current *trainer.Blocker) waitingPod {
+	if current == nil || current.Kind != trainer.BlockerKindPod {
+		return slices.MinFunc(pods, func(a, b waitingPod) int { return cmp.Compare(a.name, b.name) })
+	}
+	if i := slices.IndexFunc(pods, func(p waitingPod) bool { return p.name == current.Name }); i >= 0 {
+		return pods[i]
+	}
+	return newestPod(pods)
+}
+
+func newestPod(pods []waitingPod) waitingPod {
+	return slices.MaxFunc(pods, func(a, b waitingPod) int {
+		return cmp.Or(a.created.Compare(b.created), cmp.Compare(a.name, b.name))
+	})
+}
+
+func (p waitingPod) blocker(namespace, predicate string) *trainer.Blocker {
+	hint := cmp.Or(p.hint(namespace), fmt.Sprintf("Check the pod's events: kubectl describe pod -n %s %s", namespace, p.name))
+
+	return &trainer.Blocker{
+		Reason:  p.Reason,
+		Kind:    trainer.BlockerKindPod,
+		Name:    p.name,
+		Message: fmt.Sprintf("Pod %q %s: %s. %s", p.name, predicate, p.Message, hint),
+	}
+}
+
+// IsSlowStart reports whether a blocker is a step that healthy pods also take.
+func IsSlowStart(blocker *trainer.Blocker) bool {
+	return slices.Contains([]string{podinfo.ReasonCreating, trainer.ReasonInitContainerRunning, trainer.ReasonWaitingForLeaderPod}, blocker.Reason)
+}
+
+// volatileRegexp matches the parts of a message that change with every retry: counts as in "0/3 nodes are available:
+// 3 Insufficient cpu", sandbox IDs, source ports, and the random suffix of a pod's name.
+var volatileRegexp = regexp.MustCompile(`\b[0-9]+[/ ]|\b[0-9a-f]{64}\b|:[0-9]+->|-[bcdfghjklmnpqrstvwxz2456789]{5}\b`)
+
+// isSameBlocker reports whether two blockers differ only in details that do not justify a status update.
+func isSameBlocker(a, b *trainer.Blocker) bool {
+	if a.Reason != b.Reason || a.Name != b.Name {
+		return false
+	}
+
+	return volatileRegexp.ReplaceAllLiteralString(a.Message, "") == volatileRegexp.ReplaceAllLiteralString(b.Message, "")
+}

@@ -1,0 +1,74 @@
+package pending
+
+import (
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+func hintFor(pod *corev1.Pod) string {
+	return waitingPod{name: "p", Waiting: podinfo.GetWaitingState(pod)}.hint("ns")
+}
+
+func TestSchedulingHint(t *testing.T) {
+	js := builders.JobSet(builders.TrainJob("a"))
+	for cause, want := range map[string]string{
+		`persistentvolumeclaim "data" not found`:                                      "Create the PersistentVolumeClaim",
+		`pod has unbound immediate PersistentVolumeClaims`:                            "Check the pod's PersistentVolumeClaims",
+		`persistentvolumeclaim "data" is being deleted`:                               "Check the pod's PersistentVolumeClaims",
+		`1 Insufficient cpu, 2 node(s) didn't match PersistentVolume's node affinity`: "Check the pod's PersistentVolumeClaims",
+		`3 node(s) didn't find available persistent volumes to bind`:                  "Check the pod's PersistentVolumeClaims",
+		`1 node(s) had untolerated taint(s), 2 Insufficient nvidia.com/gpu`:           "Free up or add",
+		`3 Too many pods`: "Free up or add",
+		`3 node(s) had untolerated taint {gpu: true}`:         "Check the pod's node selector",
+		`3 node(s) didn't match Pod's node affinity/selector`: "Check the pod's node selector",
+	} {
+		t.Run(cause, func(t *testing.T) {
+			pod := builders.Pod(js, "p", builders.MarkUnschedulable("0/3 nodes are available: "+cause+". preemption: 3 Insufficient memory."))
+			if got := hintFor(pod); !strings.HasPrefix(got, want) {
+				t.Errorf("Got hint %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestHint(t *testing.T) {
+	scheduled := func(status string) string { return `{spec: {nodeName: a}, status: {` + status + `}}` }
+	waiting := func(state string) string {
+		return scheduled(`containerStatuses: [{name: node, state: {waiting: {` + state + `}}}]`)
+	}
+
+	for name, tc := range map[string]struct{ pod, want string }{
+		"no scheduler":             {pod: `{}`, want: "Check that the scheduler is running"},
+		"gated":                    {pod: `{spec: {schedulingGates: [{name: later}]}}`, want: "Check the controller"},
+		"missing ConfigMap":        {pod: waiting(`reason: CreateContainerConfigError, message: configmap "a" not found`), want: "Create the missing object"},
+		"missing key":              {pod: waiting(`reason: CreateContainerConfigError, message: couldn't find key a`), want: "Add the missing key"},
+		"invalid image":            {pod: waiting(`reason: InvalidImageName`), want: "Recreate the TrainJob with a valid image name"},
+		"pull error":               {pod: waiting(`reason: ErrImagePull`), want: "Verify that the image"},
+		"creating":                 {pod: waiting(`reason: ContainerCreating`)},
+		"crash loop without a log": {pod: waiting(`reason: CrashLoopBackOff`)},
+		"crash loop": {
+			pod:  scheduled(`containerStatuses: [{name: node, state: {waiting: {reason: CrashLoopBackOff}}, lastState: {terminated: {exitCode: 2}}}]`),
+			want: "Check its logs: kubectl logs -n ns p -c node --previous",
+		},
+		"init container failed": {
+			pod:  scheduled(`initContainerStatuses: [{name: fetch, state: {terminated: {exitCode: 1}}}]`),
+			want: "Check its logs: kubectl logs -n ns p -c fetch",
+		},
+		"init container running": {
+			pod:  scheduled(`initContainerStatuses: [{name: fetch, state: {running: {}}}]`),
+			want: "Check its logs: kubectl logs -n ns p -c fetch",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := hintFor(parse[corev1.Pod](t, tc.pod))
+			if !strings.HasPrefix(got, tc.want) || (got == "") != (tc.want == "") {
+				t.Errorf("Got hint %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
