@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -14,37 +13,24 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// GetLiveChildren reads the Jobs and pods of a TrainJob's JobSet from the API server.
+// GetLiveChildren is like Informers.Children, but reads the Jobs and pods from the API server. It reads the Jobs first, so that
+// the pods show everything that the Jobs have concluded from. If js is nil, it omits the pods that have terminated.
 func (c *Config) GetLiveChildren(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) (podinfo.Children, error) {
-	jobs, pods, err := c.ListJobsAndPods(ctx, job, "")
-	if err != nil {
-		return podinfo.Children{}, err
-	}
-
-	return podinfo.Children{
-		Jobs: slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID != js.UID }),
-		Pods: slices.DeleteFunc(pods, func(pod *podinfo.Pod) bool { return pod.JobSetUID != js.UID }),
-	}, nil
-}
-
-// ListJobsAndPods reads the Jobs and pods of all JobSets that had the TrainJob's name from the API server. It reads the Jobs
-// first, so that the pods show everything that the Jobs have concluded from. podFields is a field selector for the pods, or "".
-func (c *Config) ListJobsAndPods(
-	ctx context.Context, job *trainer.TrainJob, podFields string,
-) ([]*podinfo.Job, []*podinfo.Pod, error) {
 	options := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + job.Name}
 	jobs, err := listInPages(ctx, c.KubeClient.BatchV1().Jobs(job.Namespace).List, options, podinfo.FromJob)
 	if err != nil {
-		return nil, nil, fmt.Errorf("failed to list Jobs: %w", err)
+		return podinfo.Children{}, fmt.Errorf("failed to list Jobs: %w", err)
 	}
 
-	options.FieldSelector = podFields
+	if js == nil {
+		options.FieldSelector = "status.phase!=Succeeded,status.phase!=Failed"
+	}
 	pods, err := listInPages(ctx, c.KubeClient.CoreV1().Pods(job.Namespace).List, options, podinfo.FromPod)
 	if err != nil {
-		return nil, nil, fmt.Errorf("failed to list pods: %w", err)
+		return podinfo.Children{}, fmt.Errorf("failed to list pods: %w", err)
 	}
 
-	return jobs, pods, nil
+	return c.Informers.ChildrenFrom(job, js, jobs, pods), nil
 }
 
 // listPageSize is the number of full objects in one response to a live list.

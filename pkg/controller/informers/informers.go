@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
@@ -144,9 +145,27 @@ func (i *Informers) TrainJobForPod(pod *podinfo.Pod) *trainer.TrainJob {
 	return job
 }
 
-// Children returns the Jobs, pods and Events of the TrainJob's JobSet. If js is nil, it returns
-// only the remaining Jobs and pods of a deleted JobSet with the same name as the TrainJob.
+// Children returns the TrainJob's cached children. See ChildrenFrom.
 func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.Children {
+	jobs := byIndex[podinfo.Job](i.Jobs, byJobSet, job.Namespace, job.Name)
+	pods := byIndex[podinfo.Pod](i.Pods, byJobSet, job.Namespace, job.Name)
+
+	return i.ChildrenFrom(job, js, jobs, pods)
+}
+
+// ChildrenFrom selects a TrainJob's children from the cached or live Jobs and pods that have its name in JobSet's name label.
+// It sorts them by name, also in the arguments, and adds their cached Events. js is the JobSet that the TrainJob controls. If
+// it is nil, the result has only the remaining Jobs and pods of deleted JobSets.
+func (i *Informers) ChildrenFrom(job *trainer.TrainJob, js *jobset.JobSet, jobs []*podinfo.Job, pods []*podinfo.Pod) podinfo.Children {
+	slices.SortFunc(jobs, func(a, b *podinfo.Job) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(pods, func(a, b *podinfo.Pod) int { return cmp.Compare(a.Name, b.Name) })
+
+	// Any object can have the name label, and another owner's JobSet can have the TrainJob's name.
+	unrelated := sets.New[types.UID]("")
+	if other := i.JobSet(cache.MetaObjectToName(job)); other != nil && trainjob.GetOwnership(job, other) != trainjob.Owned {
+		unrelated.Insert(other.UID)
+	}
+
 	children := podinfo.Children{Events: map[types.UID]*podinfo.Event{}}
 	addEvent := func(kind string, uid types.UID) {
 		if event := i.latestEvent(kind, job.Namespace, uid); event != nil {
@@ -154,43 +173,35 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 		}
 	}
 
-	var foreignUID types.UID
-	if other := i.JobSet(cache.MetaObjectToName(job)); other != nil && trainjob.GetOwnership(job, other) != trainjob.Owned {
-		foreignUID = other.UID
-	}
-
-	pods := byIndex[podinfo.Pod](i.Pods, byJobSet, job.Namespace, job.Name)
-	jobs := byIndex[podinfo.Job](i.Jobs, byJobSet, job.Namespace, job.Name)
-	if js == nil {
-		children.Pods = slices.DeleteFunc(pods, func(pod *podinfo.Pod) bool { return pod.JobSetUID == foreignUID })
-		children.OldJobs = slices.DeleteFunc(jobs, func(job *podinfo.Job) bool {
-			return job.JobSetUID == foreignUID || job.JobSetUID == ""
-		})
-		return children
-	}
-
 	for _, pod := range pods {
-		if pod.JobSetUID != js.UID {
-			if !pod.Terminated {
-				children.OldPods = append(children.OldPods, pod)
+		switch {
+		case js != nil && pod.JobSetUID == js.UID:
+			children.Pods = append(children.Pods, pod)
+			if pod.Preparing {
+				addEvent("Pod", pod.UID)
 			}
-			continue
-		}
-
-		children.Pods = append(children.Pods, pod)
-		if pod.Preparing {
-			addEvent("Pod", pod.UID)
+		case unrelated.Has(pod.JobSetUID):
+		case js == nil:
+			children.Pods = append(children.Pods, pod)
+		case !pod.Terminated:
+			children.OldPods = append(children.OldPods, pod)
 		}
 	}
 
 	for _, child := range jobs {
-		if child.JobSetUID == js.UID {
+		switch {
+		case js != nil && child.JobSetUID == js.UID:
 			children.Jobs = append(children.Jobs, child)
 			addEvent("Job", child.UID)
+		case js == nil && !unrelated.Has(child.JobSetUID):
+			children.OldJobs = append(children.OldJobs, child)
 		}
 	}
 
-	addEvent("JobSet", js.UID)
+	if js != nil {
+		addEvent("JobSet", js.UID)
+	}
+
 	return children
 }
 

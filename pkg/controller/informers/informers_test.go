@@ -179,4 +179,24 @@ func TestChildren(t *testing.T) {
 		orphans := f.Config.Informers.Children(job, nil)
 		ct.Expect(t, "pods and Jobs without a JobSet", []int{3, 0}, []int{len(orphans.Pods), len(orphans.Jobs)})
 	})
+
+	ct.Run(t, "cached and live objects give the same children, in the same order", func(t *testing.T, f *ct.Fixture) {
+		onlyName := func(pod *corev1.Pod) { pod.Labels = map[string]string{jobset.JobSetNameKey: js.Name} }
+		f.Set(builders.Pod(js, "notebook", onlyName), builders.Pod(olderJS, "older"), builders.Job(olderJS, "older"), builders.Job(js, "node"))
+		for _, name := range []string{"d", "b", "e", "a", "c"} {
+			f.Set(builders.Pod(js, name))
+		}
+
+		for js, want := range map[*jobset.JobSet][]string{js: {"a", "b", "c", "d", "e"}, nil: {"a", "b", "c", "d", "e", "older"}} {
+			live, err := f.Config.GetLiveChildren(t.Context(), job, js)
+			f.Must(err)
+			ct.Expect(t, "live children", f.Config.Informers.Children(job, js), live)
+
+			var names []string
+			for _, pod := range live.Pods {
+				names = append(names, pod.Name)
+			}
+			ct.Expect(t, "pods", want, names)
+		}
+	})
 }

@@ -88,17 +88,13 @@ func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observe
 // confirmPreviousAttemptStopped returns a Stale error unless the API server shows that the previous attempt can neither run
 // nor create a pod. The cache may lack a pod that a Job created just before it was deleted.
 func (c *Controller) confirmPreviousAttemptStopped(ctx context.Context, o *observation) error {
-	jobs, pods, err := c.ListJobsAndPods(ctx, o.job, "status.phase!=Succeeded,status.phase!=Failed")
+	children, err := c.GetLiveChildren(ctx, o.job, nil)
 	if err != nil {
 		return err
 	}
 
 	live := *o
-	live.children = podinfo.Children{
-		OldJobs: slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID == "" }),
-		Pods:    pods,
-	}
-
+	live.children = children
 	if next, _ := decideCreate(&live); next != actionCreate {
 		return controller.ErrStale
 	}

@@ -115,6 +115,17 @@ func TestRestart(t *testing.T) {
 		f.expectStaleSync(getJob)
 	})
 
+	runWithFixture(t, "does not wait for a user's pod that has only JobSet's name label", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		js := f.jobSet()
+		f.Set(builders.Pod(js, "notebook", func(pod *corev1.Pod) { pod.Labels = map[string]string{jobset.JobSetNameKey: js.Name} }))
+		f.failJobSet(f.exited(1))
+		f.sync(confirmedWrite...)
+		f.sync(deleteJobSet)
+		f.Delete(builders.Job(js, "node"), builders.Pod(js, "p1"))
+		f.sync(getJob, "list jobs", "list pods", createJobSet, writeStatus)
+	})
+
 	runWithFixture(t, "waits for an old pod that is not cached", func(t *testing.T, f *fixture) {
 		f.setupTraining(withBackoffLimit)
 		js := f.jobSet()
