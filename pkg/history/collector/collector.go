@@ -145,28 +145,44 @@ func (c *Collector) onTrainJob(obj any, event watch.EventType) {
 	}
 
 	if recorded := job.Status.RuntimeSnapshot; recorded != nil {
-		key := objectKey{namespace: job.Namespace, uid: snapshotOwner(job.UID, recorded.Digest)}
-		// The snapshot is usually observed before the status update, and is buffered until the update arrives. Read it from
-		// the informer cache in case it has already been dropped from that buffer.
-		if c.owners.jobs[key] == nil {
-			s := informers.Get[snapshot](c.snapshots, cache.NewObjectName(job.Namespace, runtimesnapshot.Name(job.Name)))
-			if s != nil && s.owner == key.uid {
-				c.add(job.Namespace, job.UID, &history.Change{Digest: s.digest, Snapshot: s.text})
-			}
-		}
-
-		// Mark the index entry as deleted so that it is removed after ownerGracePeriod. This leaves enough time for the
-		// informer to observe the snapshot.
-		c.owners.add(key, job.UID)
-		c.owners.markDeleted(key, c.clock.Now())
+		c.owners.forget(snapshotOwner(job.Namespace, job.UID, anyDigest))
+		c.acceptSnapshot(job, recorded.Digest)
+	} else if event == watch.Deleted {
+		c.acceptSnapshot(job, anyDigest)
 	}
 
 	c.add(job.Namespace, job.UID, &change)
 }
 
+// anyDigest accepts any snapshot of a TrainJob that was deleted before its first status write. Until that write, the controller
+// also uses whichever snapshot the TrainJob owns.
+const anyDigest = ""
+
 // snapshotOwner returns an owner key that combines a TrainJob UID with the snapshot digest from its status. The digest
 // is included because a tenant can create a ConfigMap with any owner reference, but cannot write the TrainJob status.
-func snapshotOwner(job types.UID, digest string) types.UID { return job + "/" + types.UID(digest) }
+func snapshotOwner(namespace string, job types.UID, digest string) objectKey {
+	return objectKey{namespace: namespace, uid: job + "/" + types.UID(digest)}
+}
+
+// acceptSnapshot adds the TrainJob's snapshot with the given digest to its history, once it is observed. The caller must hold c.mu.
+func (c *Collector) acceptSnapshot(job *trainer.TrainJob, digest string) {
+	key := snapshotOwner(job.Namespace, job.UID, digest)
+
+	// The snapshot is usually observed before the status update, and is buffered until the update arrives. Read it from
+	// the informer cache in case it has already been dropped from that buffer.
+	if c.owners.jobs[key] == nil {
+		s := informers.Get[snapshot](c.snapshots, cache.NewObjectName(job.Namespace, runtimesnapshot.Name(job.Name)))
+		isOwned := s != nil && s.owner == job.UID
+		if isOwned && (digest == anyDigest || digest == s.digest) {
+			c.add(job.Namespace, job.UID, &history.Change{Digest: s.digest, Snapshot: s.text})
+		}
+	}
+
+	// Mark the index entry as deleted so that it is removed after ownerGracePeriod. This leaves enough time for the
+	// informer to observe the snapshot.
+	c.owners.add(key, job.UID)
+	c.owners.markDeleted(key, c.clock.Now())
+}
 
 func (c *Collector) onJobSet(obj any, event watch.EventType) {
 	if js, ok := objectFromEvent(obj).(*jobset.JobSet); ok {
@@ -175,8 +191,21 @@ func (c *Collector) onJobSet(obj any, event watch.EventType) {
 }
 
 func (c *Collector) onSnapshot(obj any, event watch.EventType) {
-	if s, ok := objectFromEvent(obj).(*snapshot); ok {
-		c.onChild(s, s.owner, event, &history.Change{Digest: s.digest, Snapshot: s.text})
+	s, ok := objectFromEvent(obj).(*snapshot)
+	if !ok {
+		return
+	}
+	if s.owner == "" {
+		c.onChild(s, "", event, nil)
+		return
+	}
+
+	change := &history.Change{Digest: s.digest, Snapshot: s.text}
+	c.onChild(s, snapshotOwner(s.Namespace, s.owner, s.digest).uid, event, change)
+
+	name, _ := runtimesnapshot.TrainJobName(s.Name)
+	if job, err := c.trainJobLister.TrainJobs(s.Namespace).Get(name); err != nil || job.Status.RuntimeSnapshot == nil {
+		c.onChild(s, snapshotOwner(s.Namespace, s.owner, anyDigest).uid, event, change)
 	}
 }
 

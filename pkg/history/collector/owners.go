@@ -122,7 +122,12 @@ func (idx *ownerIndex) resolve(object objectKey, from requester, now time.Time, 
 
 // forget removes the lookups that are waiting for object.
 func (idx *ownerIndex) forget(object objectKey) {
-	for from := range idx.waiting[object].callbacks {
+	lookups := idx.waiting[object]
+	if lookups == nil {
+		return
+	}
+
+	for from := range lookups.callbacks {
 		group := lookupGroup{namespace: object.namespace, events: from.event}
 		idx.counts[group]--
 		if idx.counts[group] == 0 {

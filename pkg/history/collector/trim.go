@@ -168,7 +168,7 @@ type snapshot struct {
 	// text is the masked snapshot, and digest is the digest of the unmasked snapshot.
 	digest string
 	text   string
-	// owner is the key returned by snapshotOwner, or "" if the ConfigMap is not a runtime snapshot.
+	// owner is the UID of the TrainJob that the ConfigMap names as its controller, or "" if the ConfigMap is not a runtime snapshot.
 	owner types.UID
 }
 
@@ -208,7 +208,7 @@ func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
 
 	trimmed.text = masked
 	trimmed.digest = runtimesnapshot.Digest(text)
-	trimmed.owner = snapshotOwner(truncateName(owner.UID), trimmed.digest)
+	trimmed.owner = truncateName(owner.UID)
 
 	return trimmed
 }

@@ -47,6 +47,41 @@ func TestSnapshotFromCache(t *testing.T) {
 	}
 }
 
+func TestSnapshotOfTrainJobDeletedBeforeItsFirstStatus(t *testing.T) {
+	job := builders.TrainJob("a")
+	cm := makeSnapshot(job, "image: torch")
+	observe := func(f *fixture) { f.onSnapshot(f.applyTransform(cm), watch.Added) }
+	deleteJob := func(f *fixture) { f.onTrainJob(job, watch.Deleted) }
+
+	for name, tc := range map[string]struct {
+		steps []func(*fixture)
+		want  string
+	}{
+		"the snapshot is observed first": {steps: []func(*fixture){observe, deleteJob}, want: "image: torch"},
+		"the deletion is observed first": {steps: []func(*fixture){deleteJob, observe}, want: "image: torch"},
+		"the snapshot is only in the cache": {
+			steps: []func(*fixture){func(f *fixture) { f.addToCache(f.snapshots, cm) }, deleteJob},
+			want:  "image: torch",
+		},
+		"the status names another snapshot after all": {
+			steps: []func(*fixture){observe, func(f *fixture) {
+				f.onTrainJob(withSnapshotStatus(job, makeSnapshot(job, "image: other")), watch.Deleted)
+			}},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.onTrainJob(job, watch.Added)
+			for _, step := range tc.steps {
+				step(f)
+			}
+			if got := f.flushAndGetRecord(job.UID).Snapshot; got != tc.want {
+				t.Errorf("got snapshot %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
 func TestUnownedSnapshotLimit(t *testing.T) {
 	const text = "image: train"
 	f := newFixture(t)
