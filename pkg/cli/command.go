@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -46,7 +47,7 @@ func RunContext(ctx context.Context, args []string, streams genericiooptions.IOS
 	cmd := NewCommand(streams)
 	cmd.SetArgs(args)
 
-	err := cmd.ExecuteContext(ctx)
+	err := panicAsError(func() error { return cmd.ExecuteContext(ctx) })
 	switch {
 	case err == nil:
 		return 0
@@ -58,6 +59,17 @@ func RunContext(ctx context.Context, args []string, streams genericiooptions.IOS
 	}
 
 	return 1
+}
+
+// panicAsError calls f, and converts a panic to an error. Use it in every goroutine that parses text from containers.
+func panicAsError(f func() error) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("internal error: %v. Report this bug with the following stack trace:\n%s", cause, debug.Stack())
+		}
+	}()
+
+	return f()
 }
 
 func printError(out io.Writer, err error) {

@@ -47,3 +47,10 @@ func TestErrorWithoutHint(t *testing.T) {
 		})
 	}
 }
+
+func TestPanicAsError(t *testing.T) {
+	err := panicAsError(func() error { panic("bug in a parser") })
+	if err == nil || !strings.Contains(err.Error(), "internal error: bug in a parser") {
+		t.Errorf("got error %v, want the panic", err)
+	}
+}

@@ -235,7 +235,7 @@ func (f *follower) stream(ctx context.Context, s *logStream, pod, container stri
 	for ctx.Err() == nil {
 		isLast := s.hasEnded()
 
-		err := f.request(ctx, s, pod, container)
+		err := panicAsError(func() error { return f.request(ctx, s, pod, container) })
 		switch {
 		case f.stdout.hasFailed() || apierrors.IsForbidden(err):
 			f.abort(err)

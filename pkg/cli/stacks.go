@@ -77,7 +77,10 @@ func (o *stacksOptions) run(ctx context.Context, c *cluster, name string) error 
 	workers := make([][]stacks.Worker, len(pods))
 	errs := make([]error, len(pods))
 	workqueue.ParallelizeUntil(ctx, maxConcurrentExecs, len(pods), func(i int) {
-		workers[i], errs[i] = o.sample(ctx, c, pods[i])
+		errs[i] = panicAsError(func() (err error) {
+			workers[i], err = o.sample(ctx, c, pods[i])
+			return err
+		})
 	})
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -10,6 +10,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
@@ -25,7 +26,7 @@ func (c *Config) GetLiveChildren(ctx context.Context, job *trainer.TrainJob, js 
 	if js == nil {
 		options.FieldSelector = "status.phase!=Succeeded,status.phase!=Failed"
 	}
-	pods, err := listInPages(ctx, c.KubeClient.CoreV1().Pods(job.Namespace).List, options, podinfo.FromPod)
+	pods, err := listInPages(ctx, c.KubeClient.CoreV1().Pods(job.Namespace).List, options, informers.TrimPod)
 	if err != nil {
 		return podinfo.Children{}, fmt.Errorf("failed to list pods: %w", err)
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/panics"
 )
 
 // Sources are the informers of TrainJobs and of the objects that belong to them. They come from the generated informer
@@ -260,10 +261,19 @@ func OnChange[T cache.Object](ctx context.Context, informer cache.SharedIndexInf
 	})
 }
 
-// AddHandler registers an event handler. Registration fails only if the informer has been stopped at
-// shutdown, so the error is just logged.
+// AddHandler registers an event handler. If the handler panics, it misses that event, but the process continues. Registration
+// fails only if the informer has been stopped at shutdown, so the error is just logged.
 func AddHandler[T cache.Object](ctx context.Context, informer cache.SharedIndexInformer, handler cache.TypedResourceEventHandler[T]) {
-	if _, err := cache.NewTypedSharedIndexInformer[T](informer).AddTypedEventHandler(handler); err != nil {
-		klog.FromContext(ctx).Error(err, "Failed to add event handler")
+	logger := klog.FromContext(ctx)
+	guarded := cache.TypedResourceEventHandlerDetailedFuncs[T]{
+		AddFunc: func(obj T, isInInitialList bool) {
+			_ = panics.Catch(logger, func() { handler.OnAdd(obj, isInInitialList) })
+		},
+		UpdateFunc: func(old, obj T) { _ = panics.Catch(logger, func() { handler.OnUpdate(old, obj) }) },
+		DeleteFunc: func(deleted cache.DeletedObject[T]) { _ = panics.Catch(logger, func() { handler.OnDelete(deleted) }) },
+	}
+
+	if _, err := cache.NewTypedSharedIndexInformer[T](informer).AddTypedEventHandler(guarded); err != nil {
+		logger.Error(err, "Failed to add event handler")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"unsafe"
 
@@ -156,6 +157,22 @@ func TestTrainJobForPod(t *testing.T) {
 			ct.Expect(t, "found", tc.want, f.Config.Informers.TrainJobForPod(podinfo.FromPod(builders.Pod(tc.podOf, "p"))) != nil)
 		})
 	}
+}
+
+func TestHandlerSurvivesPanic(t *testing.T) {
+	ct.Run(t, "receives the later events", func(t *testing.T, f *ct.Fixture) {
+		var events atomic.Int32
+		f.Start()
+		informers.OnChange(t.Context(), f.Config.Informers.Pods, func(*podinfo.Pod) {
+			events.Add(1)
+			panic("bug in a handler")
+		})
+
+		f.Set(builders.Pod(js, "p"))
+		f.Set(builders.Pod(js, "p", builders.Phase(corev1.PodFailed)))
+		f.Delete(builders.Pod(js, "p"))
+		ct.Expect(t, "events", 3, events.Load())
+	})
 }
 
 func TestChildren(t *testing.T) {

@@ -2,17 +2,20 @@ package informers
 
 import (
 	"runtime"
+	"slices"
 	"unique"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/panics"
 	"github.com/trainjob/controller/pkg/workerhook"
 )
 
@@ -33,12 +36,34 @@ func Trim(obj any) (any, error) {
 	case *batchv1.Job:
 		return podinfo.FromJob(obj), nil
 	case *corev1.Pod:
-		return podinfo.FromPod(obj), nil
+		return TrimPod(obj), nil
 	case *corev1.Event:
 		return podinfo.FromEvent(obj), nil
 	}
 
 	return obj, nil
+}
+
+// TrimPod returns the cached form of a pod. If parsing its termination messages panics, it ignores them, so that the pod's
+// failure still counts.
+func TrimPod(pod *corev1.Pod) *podinfo.Pod { return trimPod(pod, podinfo.FromPod) }
+
+func trimPod(pod *corev1.Pod, parse func(*corev1.Pod) *podinfo.Pod) *podinfo.Pod {
+	var info *podinfo.Pod
+	if err := panics.Catch(klog.Background().WithValues("pod", klog.KObj(pod)), func() { info = parse(pod) }); err == nil {
+		return info
+	}
+
+	pod = pod.DeepCopy()
+	for _, status := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		for _, exit := range []*corev1.ContainerStateTerminated{status.State.Terminated, status.LastTerminationState.Terminated} {
+			if exit != nil {
+				exit.Message = ""
+			}
+		}
+	}
+
+	return parse(pod)
 }
 
 // Strip removes managedFields and kubectl's last-applied annotation in place. They are often

@@ -14,6 +14,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/util/panics"
 )
 
 // maxPendingEvents is the maximum number of buffered events. When it is reached, the watches block until a write succeeds.
@@ -51,7 +52,7 @@ func (c *Collector) receiveEvents(ctx context.Context, w watch.Interface) {
 			continue
 		}
 
-		c.onEvent(trimEvent(e))
+		_ = panics.Catch(klog.FromContext(ctx), func() { c.onEvent(trimEvent(e)) })
 		select {
 		case c.pendingEvents <- struct{}{}:
 		case <-ctx.Done():

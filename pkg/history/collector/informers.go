@@ -8,9 +8,11 @@ import (
 	batchinformers "k8s.io/client-go/informers/batch/v1"
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
 	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions/jobset/v1alpha2"
 
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/panics"
 )
 
 // Informers are the generated informers that a Collector reads. It sets their transforms, so they cannot be shared.
@@ -31,11 +33,11 @@ func (c *Collector) setupInformers(informers Informers) error {
 	c.trainJobLister = informers.TrainJobs.Lister()
 	c.snapshots = informers.ConfigMaps.Informer()
 	c.informers = []informerWithHandler{
-		{SharedIndexInformer: informers.TrainJobs.Informer(), handle: c.onTrainJob},
-		{SharedIndexInformer: informers.JobSets.Informer(), handle: c.onJobSet},
-		{SharedIndexInformer: informers.ConfigMaps.Informer(), handle: c.onSnapshot},
-		{SharedIndexInformer: informers.Jobs.Informer(), handle: c.onJob},
-		{SharedIndexInformer: informers.Pods.Informer(), handle: c.onPod},
+		{SharedIndexInformer: informers.TrainJobs.Informer(), handle: survivePanics(c.onTrainJob)},
+		{SharedIndexInformer: informers.JobSets.Informer(), handle: survivePanics(c.onJobSet)},
+		{SharedIndexInformer: informers.ConfigMaps.Informer(), handle: survivePanics(c.onSnapshot)},
+		{SharedIndexInformer: informers.Jobs.Informer(), handle: survivePanics(c.onJob)},
+		{SharedIndexInformer: informers.Pods.Informer(), handle: survivePanics(c.onPod)},
 	}
 
 	transform := func(obj any) (any, error) { return c.trim(obj), nil }
@@ -53,6 +55,13 @@ func (c *Collector) setupInformers(informers Informers) error {
 	}
 
 	return nil
+}
+
+// survivePanics returns a handler that drops an event if handle panics.
+func survivePanics(handle func(obj any, event watch.EventType)) func(obj any, event watch.EventType) {
+	return func(obj any, event watch.EventType) {
+		_ = panics.Catch(klog.Background(), func() { handle(obj, event) })
+	}
 }
 
 // watch registers handle for all add, update and delete notifications of an informer.

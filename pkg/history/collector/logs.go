@@ -16,6 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/history/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/logtail"
+	"github.com/trainjob/controller/pkg/util/panics"
 )
 
 const (
@@ -120,7 +121,7 @@ func (r *logReader) run(ctx context.Context) {
 				case <-ctx.Done():
 					return
 				case f := <-r.queue:
-					r.fetch(ctx, f)
+					_ = panics.Catch(klog.FromContext(ctx), func() { r.fetch(ctx, f) })
 				}
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -13,6 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/panics"
 	"github.com/trainjob/controller/pkg/util/redact"
 	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/util/untrusted"
@@ -31,6 +33,37 @@ const annotationTruncated = "history.trainer.kubeflow.org/truncated"
 // trim is an informer transform that drops unused fields, masks secrets and enforces the memory limit. An object that
 // exceeds the limit is replaced with a stub. trim must be idempotent, because informers can transform an object twice.
 func (c *Collector) trim(obj any) any {
+	var trimmed any
+	if err := panics.Catch(klog.Background(), func() { trimmed = c.trimByType(obj) }); err != nil {
+		return withoutText(obj)
+	}
+
+	return trimmed
+}
+
+// withoutText returns the stub of an object whose text cannot be masked.
+func withoutText(obj any) any {
+	switch o := obj.(type) {
+	case *trainer.TrainJob:
+		o.Status.Message = ""
+		for i := range o.Status.Conditions {
+			o.Status.Conditions[i].Message = ""
+		}
+		return summarizeTrainJob(o)
+	case *jobset.JobSet:
+		return &jobset.JobSet{ObjectMeta: identityMeta(&o.ObjectMeta)}
+	case *corev1.ConfigMap:
+		return &snapshot{ObjectMeta: identityMeta(&o.ObjectMeta)}
+	case *batchv1.Job:
+		return &batchv1.Job{ObjectMeta: identityMeta(&o.ObjectMeta)}
+	case *corev1.Pod:
+		return &corev1.Pod{ObjectMeta: identityMeta(&o.ObjectMeta)}
+	}
+
+	return obj
+}
+
+func (c *Collector) trimByType(obj any) any {
 	switch o := obj.(type) {
 	case *corev1.Namespace:
 		return &corev1.Namespace{ObjectMeta: identityMeta(&o.ObjectMeta)}

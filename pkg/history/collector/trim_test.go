@@ -82,6 +82,28 @@ func TestSnapshotOfTrainJobDeletedBeforeItsFirstStatus(t *testing.T) {
 	}
 }
 
+func TestPanicsDoNotEndTheCollector(t *testing.T) {
+	const secret = "token=hunter2"
+	job := builders.TrainJob("a")
+	job.Status.Message = secret
+	js, childJob, pod, _ := childObjects(job)
+	pod.Status.Message = secret
+
+	// Both the transform and the handlers panic without these.
+	f := newFixture(t)
+	f.budget = nil
+	f.unownedBudget = nil
+	f.owners = nil
+
+	for i, obj := range []metav1.Object{job, js, makeSnapshot(job, secret), childJob, pod} {
+		stub := f.applyTransform(obj)
+		if stub.(metav1.Object).GetUID() != obj.GetUID() || strings.Contains(fmt.Sprintf("%+v", stub), "hunter2") {
+			t.Errorf("got %+v, want a stub of %s without its text", stub, obj.GetName())
+		}
+		f.informers[i].handle(stub, watch.Deleted)
+	}
+}
+
 func TestUnownedSnapshotLimit(t *testing.T) {
 	const text = "image: train"
 	f := newFixture(t)
