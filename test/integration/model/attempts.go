@@ -1,6 +1,7 @@
 package model
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -19,6 +20,8 @@ const (
 	lostAfter = 30 * time.Second
 	// nodeLostAfter is how long after its node was marked as not ready a pod that is being deleted is lost.
 	nodeLostAfter = time.Minute
+	// maxAvoidedNodes is the number of nodes that a TrainJob avoids.
+	maxAvoidedNodes = 3
 	// exclusionTimeout is how long pods can be unschedulable before the controller stops excluding nodes.
 	exclusionTimeout = 10 * time.Minute
 )
@@ -30,13 +33,13 @@ type attempt struct {
 	createdAt time.Time
 	// number is the number of the attempt, or 0 without a backoffLimit.
 	number int32
-	// followsRunning is true if an earlier attempt was Running.
-	followsRunning bool
 	// training is the latest run of the training code.
 	training *training
 	// startedAt is when the Job was last started or resumed.
 	startedAt time.Time
 	faults    []*podFault
+	// peerErrors maps the name of each healthy pod that has exited because another rank was gone to its index.
+	peerErrors map[string]int
 	// failing is true if the current Job has exceeded its own backoff limit.
 	failing bool
 	// failedByPolicyAt is when the current Job failed through its FailJob rule, or zero.
@@ -49,13 +52,34 @@ type attempt struct {
 	disruptedPodSucceeded bool
 	// ended is true once the TrainJob's status records that the attempt has ended.
 	ended bool
+	// counted is true if that write has counted it toward backoffLimit.
+	counted bool
 }
 
 // isTrained reports whether the Job has met its success criteria with pods that have finished training.
 func (a *attempt) isTrained() bool { return !a.succeededAt.IsZero() && len(a.interruptions) == 0 }
 
-// hasSucceeded reports whether the attempt has been trained for so long that every live read shows it.
-func (a *attempt) hasSucceeded() bool { return a.isTrained() && isPastSyncWindow(a.succeededAt) }
+// hasSucceeded reports whether the attempt has been trained for so long that every live read shows it. The success of a Job
+// that has lost a needed pod proves nothing to the controller, which may then repeat the attempt.
+func (c *checker) hasSucceeded(a *attempt) bool {
+	return a.isTrained() && !c.hasLostNeededPod(a) && isPastSyncWindow(a.succeededAt)
+}
+
+// hasLostNeededPod reports whether a pod that the Job needs was disrupted, or the host of an elastic rendezvous has failed.
+func (c *checker) hasLostNeededPod(a *attempt) bool {
+	if !c.elastic {
+		return slices.ContainsFunc(a.faults, (*podFault).isDisruption)
+	}
+
+	hostFailed := slices.ContainsFunc(a.faults, func(f *podFault) bool { return getIndex(f.pod) == 0 && f.stopsPod() })
+
+	return hostFailed || slices.Contains(slices.Collect(maps.Values(a.peerErrors)), 0)
+}
+
+func (a *attempt) hasPeerError(pod string) bool {
+	_, found := a.peerErrors[pod]
+	return found
+}
 
 // onJobStarted records that a Job has been started or resumed, and links the training to its attempt.
 func (c *checker) onJobStarted(job *batchv1.Job, t *training) {
@@ -104,82 +128,53 @@ func hasNoRetries(job *trainer.TrainJob) bool {
 	return getOutcome(job) == backoffLimitExceeded || getOutcome(job) == failedByPolicy
 }
 
-// checkAttemptStatus checks that a status update of a TrainJob with a backoffLimit ends at most one attempt, that this
-// attempt has failed, and that the counters change only then.
+// checkAttemptStatus checks a status update of a TrainJob with a backoffLimit.
 func (c *checker) checkAttemptStatus(h *history, after *trainer.TrainJob) {
-	before := h.job
-	restarts := after.Status.Restarts - before.Status.Restarts
-	counted := getCountedFailures(after) - getCountedFailures(before)
-	exceeded := hasNoRetries(after) && !hasNoRetries(before)
-	number := before.Status.Restarts + 1
-	a := h.attempts[number]
-
-	switch {
-	case restarts == 0 && counted == 0 && !exceeded:
-		return
-	case restarts < 0 || restarts > 1 || counted < 0 || counted > 1 || (restarts == 1) == exceeded:
-		c.addViolationf("attempt %d is not counted once: restarts changed by %d and countedFailures by %d", number, restarts, counted)
-		return
-	case a == nil:
-		c.addViolationf("attempt %d is not counted once: it was ended before its JobSet was created", number)
+	a := c.checkCountedOnce(h, after)
+	if a == nil {
 		return
 	}
-	a.ended = true
 
-	failure := after.Status.LastFailure
-	if failure == nil || failure.Attempt != number {
-		c.addViolationf("attempt %d was ended with lastFailure %s", number, toJSON(failure))
-		return
-	}
-	c.count("attempt ended: " + string(failure.Category))
-	c.checkEnd(a, before)
-	c.checkCause(a, failure)
-	c.checkMisleadingCause(a, failure)
-	c.checkCounted(h, after)
+	c.count("attempt ended: " + string(after.Status.LastFailure.Category))
+	c.checkEnd(a, h.job)
+	c.checkCorrectProgram(a, after)
+	c.checkFailingProgram(a, after)
 	c.checkRetry(a, after)
-	c.checkNodes(h, after)
-	c.checkBackoff(h, after)
-	c.checkBoundedAttempts(a, after)
+	c.checkExcludedNodes(h, after)
 }
 
-// checkEnd checks that the controller may end an attempt of a TrainJob with a backoffLimit.
+// checkEnd checks that the controller does not end a healthy or successful attempt.
 func (c *checker) checkEnd(a *attempt, job *trainer.TrainJob) {
-	rendezvousFailed := c.elastic && slices.ContainsFunc(a.faults, func(f *podFault) bool {
-		return getIndex(f.pod) == 0 && f.stopsPod()
-	})
-
 	// A Job does not replace a pod that exits with code 0 when it is disrupted, so elastic training can run out of pods.
 	lostRanks := c.elastic && a.disruptedPodSucceeded
-	excludesNodes := job.Status.Recovery != nil && len(job.Status.Recovery.ExcludedNodes) > 0
+	excluded, _ := getRecordedNodes(job)
 	switch {
-	case a.hasSucceeded():
+	case c.hasSucceeded(a):
 		c.addViolationf("a successful attempt of TrainJob %s was ended", job.Name)
-	case a.failing, len(a.interruptions) > 0, rendezvousFailed, lostRanks:
-	case excludesNodes && time.Since(a.createdAt) > exclusionTimeout-time.Second && job.Status.Training == nil:
+	case a.failing, c.hasLostNeededPod(a), lostRanks:
+	case len(excluded) > 0 && time.Since(a.createdAt) > exclusionTimeout-time.Second && job.Status.Training == nil:
 	default:
 		c.checkStalled(a, job)
 	}
 }
 
-// checkComplete checks that a TrainJob may be Complete.
-func (c *checker) checkComplete(h *history, job *trainer.TrainJob) {
-	if getEffectiveLimits(job).BackoffLimit == nil || job.DeletionTimestamp != nil {
-		if !slices.ContainsFunc(h.allAttempts, func(a *attempt) bool { return !a.succeededAt.IsZero() }) {
-			c.addViolationf("TrainJob %s is Complete, but no owned JobSet has succeeded", job.Name)
-		}
-		return
+// checkExcludedNodes checks that only a node with real faults in two attempts is excluded.
+func (c *checker) checkExcludedNodes(h *history, job *trainer.TrainJob) {
+	excluded, avoided := getRecordedNodes(job)
+	if len(avoided) > 0 {
+		c.count("node avoided")
 	}
 
-	switch a := h.attempts[job.Status.Restarts+1]; {
-	case a == nil || a.succeededAt.IsZero():
-		c.addViolationf("TrainJob %s is Complete, but no owned JobSet has succeeded in the current attempt", job.Name)
-	case a.isTrained():
-		c.count("complete with backoffLimit")
-	case slices.ContainsFunc(a.interruptions, c.isObservable) && c.server.objects[key{resource: jobs, name: job.Name}] != nil:
-		// Only the Job shows that it has counted the pod as succeeded.
-		c.addViolationf("TrainJob %s is Complete, but its training was interrupted", job.Name)
-	default:
-		c.count("unobserved interruption completed")
+	for _, node := range excluded {
+		c.count("node excluded")
+		affected := filter(h.allAttempts, func(a *attempt) bool {
+			return slices.ContainsFunc(a.faults, func(f *podFault) bool {
+				return f.is(nodeFaults...) && f.pod.Spec.NodeName == node
+			})
+		})
+		if len(affected) < 2 {
+			c.addViolationf("node %s is excluded after faults in %d attempts", node, len(affected))
+		}
 	}
 }
 
@@ -210,22 +205,4 @@ func (c *checker) checkNextAttempt(h *history, js *jobset.JobSet) {
 	}
 
 	c.checkNoOverlap(h, "JobSet "+js.Name, js.UID)
-}
-
-// checkNoOverlap checks that all pods of a TrainJob's ended attempts are terminal, gone or lost when an object is created
-// for another JobSet.
-func (c *checker) checkNoOverlap(h *history, created string, jobSet types.UID) {
-	for _, o := range c.server.listLocked(pods) {
-		pod := c.server.pod(o)
-		a := c.attempts[types.UID(pod.Labels[jobset.JobSetUIDKey])]
-		switch {
-		case a.history != h || !a.ended || a.jobSet == jobSet || isTerminal(pod):
-		case isLost(pod) && time.Since(pod.DeletionTimestamp.Time) < lostAfter:
-			c.count("restarted without waiting for the grace period")
-		case isLost(pod):
-			c.count("restarted despite a lost pod")
-		default:
-			c.addViolationf("attempts overlap: %s was created while pod %s can still run", created, pod.Name)
-		}
-	}
 }

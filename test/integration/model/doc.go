@@ -6,11 +6,13 @@
 // are checked once the faults have stopped and the cluster has reached a steady state.
 //
 // Pods crash, are evicted or deleted, and lose their nodes (pods.go). The model records what really happened to each
-// attempt, and compares the controller's restarts with that record: whether the attempt has ended (attempts.go), its root
-// cause (causes.go), what follows from that cause (restarts.go), and its entry in the status (records.go). In particular:
-//   - Once real disruptions stop, a program that always raises an exception fails after a bounded number of attempts, however
-//     slowly its pods terminate.
-//   - A correct program never fails through an observed cause that does not count toward backoffLimit.
+// attempt (attempts.go), and compares the API objects with that record to check the guarantees of recovery (guarantees.go):
+//  1. A correct program never fails, and never completes untrained, through disruptions that the controller observes, until
+//     16 attempts have been excused. The cause then names the missing or deleted pod.
+//  2. A program that always fails is stopped, with its error, after backoffLimit + 1 attempts, plus those that had a real
+//     disruption, plus at most 16. If nothing else has happened to its pods, an error is always counted.
+//  3. Each attempt is counted at most once and recorded once, across crashes of the controller.
+//  4. Attempts never overlap.
 //
 // In some runs, pods report to the real progress server and then hang or crash, and reports are lost
 // for longer than the progress deadline. See training.go for the implementation and the related invariants.

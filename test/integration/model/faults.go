@@ -45,10 +45,8 @@ type podFault struct {
 	visibleAt time.Time
 	// seenAt is when the current controller process received such a version, or zero.
 	seenAt time.Time
-	// replaced is true once a later pod with the same index has become ready. The fault then explains no further failures.
-	replaced bool
-	// pendingPods holds the names of the attempt's pods that had not started when the fault began.
-	pendingPods []string
+	// watched is true if that version arrived as a change, and so in order with those of the other pods.
+	watched bool
 }
 
 func (f *podFault) is(kinds ...string) bool { return slices.Contains(kinds, f.kind) }
@@ -64,13 +62,9 @@ func (f *podFault) stopsPod() bool { return !f.is(hangs...) && !f.is(suspectedDi
 
 // showsDisruption reports whether a version of a pod is sufficient to recognize the fault.
 func (f *podFault) showsDisruption(pod *corev1.Pod) bool {
-	switch f.kind {
-	case podDeleted:
+	if f.is(podDeleted) {
 		// The end of the grace period resets deletionTimestamp, after which the deletion looks like cleanup.
 		return ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0
-	case podUnscheduled:
-		// Only the deletion by the failing Job shows that the pod never got a node.
-		return pod.DeletionTimestamp != nil && !isTerminal(pod)
 	}
 
 	stopped := pod.DeletionTimestamp != nil || isTerminal(pod)
@@ -93,12 +87,6 @@ func (c *checker) onFault(fault *podFault) {
 	defer c.server.mu.Unlock()
 
 	a := fault.training.attempt
-	for _, pod := range c.listUnfinishedPods(a) {
-		if pod.Status.Phase == corev1.PodPending {
-			fault.pendingPods = append(fault.pendingPods, pod.Name)
-		}
-	}
-
 	a.faults = append(a.faults, fault)
 	a.history.faultyPods = append(a.history.faultyPods, fault.pod.Name)
 	c.lastFaultAt = fault.at
@@ -110,12 +98,7 @@ func (c *checker) onFault(fault *podFault) {
 // recordPod updates the faults of an attempt after a write to one of its pods.
 func (c *checker) recordPod(a *attempt, pod *corev1.Pod) {
 	for _, f := range a.faults {
-		switch {
-		case f.pod.UID != pod.UID:
-			if getIndex(f.pod) == getIndex(pod) && isReady(pod) && pod.DeletionTimestamp == nil {
-				f.replaced = true
-			}
-		case f.visibleAt.IsZero() && f.showsDisruption(pod):
+		if f.pod.UID == pod.UID && f.visibleAt.IsZero() && f.showsDisruption(pod) {
 			f.visibleAt = time.Now()
 		}
 	}

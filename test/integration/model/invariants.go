@@ -24,7 +24,7 @@ const (
 	// maxWrites is the maximum number of writes that the controller may make for one TrainJob, even if requests fail.
 	maxWrites = 150
 	// maxWritesPerAttempt is added to maxWrites for each restart of a broken program, which can have twenty attempts.
-	// checkBoundedAttempts limits their number.
+	// checkFailingProgram limits their number.
 	maxWritesPerAttempt = 15
 	// maxSyncDuration bounds how long an in-flight sync can keep writing after a change.
 	maxSyncDuration = 2 * time.Second
@@ -86,16 +86,8 @@ type history struct {
 	jobSetReasons []string
 	// faultyPods holds the names of the TrainJob's pods that have had a fault.
 	faultyPods []string
-	// misleadingPods holds the names of the healthy pods that have exited with an error that looks like their own.
-	misleadingPods sets.Set[string]
-	// blamedNodes holds the nodes that have been the root cause of a node fault, until the exclusions are dropped.
-	blamedNodes sets.Set[string]
-	// suspicions counts the attempts that have ended with a suspected disruption.
-	suspicions int
-	// shortAttempts counts the consecutive attempts that increase the backoff.
-	shortAttempts int
-	// undisturbedAttempts counts the consecutive attempts that have ended without a real disruption or node fault.
-	undisturbedAttempts int
+	// excusedErrors counts the attempts that had an error and no real disruption, but were not counted.
+	excusedErrors int
 	// allAttempts has an entry for each of the TrainJob's JobSets. attempts maps each attempt number to the latest one.
 	allAttempts []*attempt
 	attempts    map[int32]*attempt
@@ -148,8 +140,8 @@ func (c *checker) onRequest(method string, k key) {
 	}
 }
 
-// onWatchEvent is called for each watch event that the controller receives.
-func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *object) {
+// onWatchEvent is called for each watch event that the controller receives. before is nil for the initial events.
+func (c *checker) onWatchEvent(resource string, eventType watch.EventType, before, o *object) {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
 
@@ -161,6 +153,7 @@ func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *ob
 		}
 		if f := c.faults[o.GetUID()]; f != nil && f.seenAt.IsZero() && f.showsDisruption(c.server.pod(o)) {
 			f.seenAt = time.Now()
+			f.watched = before != nil && !f.showsDisruption(c.server.pod(before))
 			c.tracef("%s sees fault %q in %s", actorController, f.kind, podKey(f.pod))
 		}
 	case resource == trainJobs:
@@ -181,6 +174,7 @@ func (c *checker) onCrash() {
 	clear(c.seenPods)
 	for _, f := range c.faults {
 		f.seenAt = time.Time{}
+		f.watched = false
 	}
 
 	for _, h := range c.histories {
@@ -222,12 +216,7 @@ func (c *checker) recordTrainJob(o *object) {
 	job := c.server.trainJob(o)
 	h := c.histories[job.UID]
 	if h == nil {
-		h = &history{
-			snapshots:      map[types.UID]string{},
-			attempts:       map[int32]*attempt{},
-			misleadingPods: sets.New[string](),
-			blamedNodes:    sets.New[string](),
-		}
+		h = &history{snapshots: map[types.UID]string{}, attempts: map[int32]*attempt{}}
 		c.histories[job.UID] = h
 	}
 
@@ -258,8 +247,13 @@ func (c *checker) recordChild(write change) {
 	switch {
 	case h == nil:
 	case write.resource == jobSets && write.before == nil:
-		a := &attempt{history: h, jobSet: o.GetUID(), number: getAttemptNumber(c.server.jobSet(o)), createdAt: time.Now()}
-		a.followsRunning = a.number > 1 && h.job.Status.FirstRunningTime != nil
+		a := &attempt{
+			history:    h,
+			jobSet:     o.GetUID(),
+			number:     getAttemptNumber(c.server.jobSet(o)),
+			createdAt:  time.Now(),
+			peerErrors: map[string]int{},
+		}
 		c.attempts[a.jobSet] = a
 		h.attempts[a.number] = a
 		h.allAttempts = append(h.allAttempts, a)
@@ -316,7 +310,7 @@ func (c *checker) checkWrite(write change) {
 func (c *checker) checkOwnedWrite(h *history, write change) {
 	h.writes++
 	limit := maxWrites
-	if c.brokenProgram {
+	if c.brokenProgram || c.scripted {
 		limit += maxWritesPerAttempt * int(h.job.Status.Restarts)
 	}
 	if h.writes == limit+1 {
@@ -370,7 +364,7 @@ func (c *checker) checkJobSetChild(write change) {
 	case write.resource == jobs && write.verb == "delete" && a.ended:
 		return
 	case write.resource == jobs && write.verb == "delete" && a.history.everSuspended:
-		if a.hasSucceeded() {
+		if c.hasSucceeded(a) {
 			c.addViolationf("%s was deleted after its training had succeeded", write.key)
 		}
 
@@ -409,7 +403,7 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	}
 
 	c.checkNoFalsePositive(h, after)
-	c.checkRecords(before, after)
+	c.checkRecordedOnce(before, after)
 
 	// The runtime's defaults are applied only once, when the first snapshot is recorded.
 	wantLimits := getEffectiveLimits(before)
@@ -477,7 +471,7 @@ func (c *checker) checkDeadlineExceeded(job *trainer.TrainJob, limits trainer.Li
 	}
 
 	a := c.attempts[js.UID]
-	if a.hasSucceeded() && js.DeletionTimestamp == nil && !a.ended {
+	if c.hasSucceeded(a) && js.DeletionTimestamp == nil && !a.ended {
 		c.addViolationf("TrainJob %s failed with DeadlineExceeded after its training had succeeded", job.Name)
 	}
 

@@ -289,7 +289,9 @@ func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *batc
 		s.create(actorJob, podKey(pod), pod)
 		if lacksNode {
 			stored := s.server.pod(s.server.get(podKey(pod)))
-			s.addFault(&podFault{kind: podUnscheduled, pod: stored, training: t, healthyAt: time.Now()})
+			s.server.mu.Lock()
+			t.missingPod = stored
+			s.server.mu.Unlock()
 		}
 
 		return

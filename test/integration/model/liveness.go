@@ -101,7 +101,7 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	switch {
 	case js != nil && terminalCondition(js) != nil:
 		c.addViolationf("TrainJob %s is still %s after its JobSet finished", job.Name, status.State)
-	case js != nil && c.attempts[js.UID].hasSucceeded():
+	case js != nil && c.hasSucceeded(c.attempts[js.UID]):
 		c.addViolationf("TrainJob %s is still %s after its training succeeded", job.Name, status.State)
 	case *job.Spec.Suspend:
 		if status.State != trainer.TrainJobSuspended || started {
@@ -158,9 +158,12 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		c.addViolationf("TrainJob %s is Running, although a disruption has stopped one of its pods", job.Name)
 	}
 
+	mustWait := restartable && c.replacesFailedPods && slices.ContainsFunc(c.listUnfinishedPods(a), isLost)
 	switch blocker := ptr.Deref(status.BlockedBy, trainer.Blocker{}).Kind; {
 	case a.ended, restartable && a.failing:
 		c.addViolationf("the failed attempt of TrainJob %s was not replaced", job.Name)
+	case mustWait && status.Reason == trainer.ReasonPodStuckTerminating && !c.hasSucceeded(a):
+		// The runtime has asked to wait for the lost pod.
 	case len(a.interruptions) > 0 && !restartable && status.Reason == trainer.ReasonPodInterrupted:
 		// An interruption overrides the success criteria.
 	case !a.succeededAt.IsZero():

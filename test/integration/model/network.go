@@ -355,7 +355,7 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 	}
 
 	reader, writer := io.Pipe()
-	send := func(eventType watch.EventType, o *object) {
+	send := func(eventType watch.EventType, before, o *object) {
 		for n.isStalled(resource) {
 			if !n.sleep(ctx, 100*time.Millisecond) {
 				return
@@ -364,7 +364,7 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 
 		// This fails only if the client has stopped the watch, in which case the request also ends.
 		if _, err := writer.Write(toJSON(map[string]any{"type": eventType, "object": o.Object})); err == nil {
-			n.sim.checker.onWatchEvent(resource, eventType, o)
+			n.sim.checker.onWatchEvent(resource, eventType, before, o)
 		}
 	}
 
@@ -376,10 +376,10 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 			objects, version = server.list(resource)
 			for _, o := range objects {
 				if selected(o) {
-					send(watch.Added, o)
+					send(watch.Added, nil, o)
 				}
 			}
-			send(watch.Bookmark, newInitialEventsEndBookmark(resource, version))
+			send(watch.Bookmark, nil, newInitialEventsEndBookmark(resource, version))
 		}
 
 		for {
@@ -393,7 +393,7 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 				if !n.delayEvent(ctx, n.random("event "+purpose)) {
 					return
 				}
-				send(eventType, c.object())
+				send(eventType, c.before, c.object())
 			}
 
 			select {

@@ -116,14 +116,15 @@ func getUnwantedNodes(pod *corev1.PodSpec) (excluded, avoided []string) {
 // getRecordedNodes returns the excluded and the avoided nodes in a TrainJob's status.
 func getRecordedNodes(job *trainer.TrainJob) (excluded, avoided []string) {
 	recovery := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
-	for _, node := range recovery.ExcludedNodes {
-		excluded = append(excluded, node.Name)
-	}
-	for _, node := range recovery.AvoidedNodes {
-		avoided = append(avoided, node.Name)
+	for _, node := range recovery.Nodes {
+		if node.Excluded {
+			excluded = append(excluded, node.Name)
+		} else {
+			avoided = append(avoided, node.Name)
+		}
 	}
 
-	return excluded, avoided
+	return excluded, avoided[max(len(avoided)-maxAvoidedNodes, 0):]
 }
 
 // getFailureReason returns the reason of a Job's FailureTarget condition, or "".

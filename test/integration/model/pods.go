@@ -10,6 +10,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 )
 
 const (
@@ -20,6 +21,8 @@ const (
 	// podFaultPeriod is the period during which pods crash or are disrupted. It is longer than faultPeriod, because the
 	// controller may not start a TrainJob until its own faults have stopped.
 	podFaultPeriod = time.Minute
+	// minRendezvousTimeout is how long a rank waits for its peers at least.
+	minRendezvousTimeout = time.Minute
 	// never is a time after the end of every simulation.
 	never = 24 * time.Hour
 )
@@ -40,6 +43,8 @@ type training struct {
 	unschedulable bool
 	// lacksNode is true if the last index finds no node, so that the other ranks time out.
 	lacksNode bool
+	// missingPod is the pod of that index.
+	missingPod *corev1.Pod
 	// brokenIndex is the index in which a broken program raises its exception.
 	brokenIndex int
 	// fragile is true if the other ranks exit with an error when one rank is gone. Otherwise they wait for its replacement.
@@ -60,12 +65,14 @@ func (s *simulation) newTraining(random *rand.Rand, job *batchv1.Job) *training 
 	}
 	s.checker.onJobStarted(job, t)
 
-	if s.fullCluster {
+	if s.scripted {
+		t.lacksNode = s.lacksNode.Load()
+	} else if s.fullCluster {
 		excluded, _ := getUnwantedNodes(&job.Spec.Template.Spec)
 		t.unschedulable = t.unschedulable || len(excluded) > 0
 
 		needsPeers := !s.elastic && *job.Spec.Completions > 1
-		t.lacksNode = needsPeers && t.attempt.number > 1 && s.elapsed() < trainingFaultPeriod && oneIn(random, 2)
+		t.lacksNode = needsPeers && !t.unschedulable && s.elapsed() < trainingFaultPeriod && oneIn(random, 3)
 	}
 
 	// With progress reporting, most TrainJobs keep running so that they can stall.
@@ -206,7 +213,7 @@ func (r *rank) run(ctx context.Context) {
 
 // awaitRendezvous runs a pod whose peer never starts.
 func (r *rank) awaitRendezvous(ctx context.Context) {
-	timeout := time.After(5*time.Second + randomDuration(r.random, 10*time.Second))
+	timeout := time.After(minRendezvousTimeout + randomDuration(r.random, 10*time.Second))
 	for !r.isDeleted() {
 		select {
 		case <-ctx.Done():
@@ -214,12 +221,22 @@ func (r *rank) awaitRendezvous(ctx context.Context) {
 		case <-r.wake:
 			sleep(ctx, randomDuration(r.random, 100*time.Millisecond))
 		case <-timeout:
-			r.exit(ctx, 1, rendezvousTimeout) // The hook reports nothing, because no worker has started.
+			r.timeOut(ctx)
 			return
 		}
 	}
 
 	r.terminate(ctx)
+}
+
+// timeOut exits because a peer has not joined the rendezvous. The hook reports nothing, because no worker has started.
+func (r *rank) timeOut(ctx context.Context) {
+	r.server.mu.Lock()
+	missing := r.training.missingPod
+	r.server.mu.Unlock()
+
+	r.addFault(&podFault{kind: podUnscheduled, pod: missing, training: r.training, healthyAt: time.Now()})
+	r.exit(ctx, 1, rendezvousTimeout)
 }
 
 // describeException returns the termination message for an exception. kind is how the worker hook classifies it.
@@ -235,15 +252,15 @@ func (r *rank) describeException(kind, exception string) string {
 
 // raisePeerError exits because another rank is gone.
 func (r *rank) raisePeerError(ctx context.Context) {
-	if !r.obscurePeerErrors {
-		r.exit(ctx, 1, r.describeException("PeerError", peerError))
-		return
-	}
-
 	r.server.mu.Lock()
-	r.training.attempt.history.misleadingPods.Insert(r.pod.Name)
+	r.training.attempt.peerErrors[r.pod.Name] = getIndex(r.pod)
 	r.server.mu.Unlock()
-	r.exit(ctx, 1, r.describeException("Exception", obscurePeerError))
+
+	if r.obscurePeerErrors {
+		r.exit(ctx, 1, r.describeException("Exception", obscurePeerError))
+	} else {
+		r.exit(ctx, 1, r.describeException("PeerError", peerError))
+	}
 }
 
 // injectFault injects a fault into a running pod. It returns false if it has also simulated the rest of the pod's life.
@@ -460,6 +477,7 @@ func setRunning(pod *corev1.Pod) {
 
 func setTerminated(pod *corev1.Pod, code int32, message string, at metav1.Time) {
 	exit := &corev1.ContainerStateTerminated{ExitCode: code, Reason: "Error", Message: message, FinishedAt: at}
+	exit.StartedAt = ptr.Deref(pod.Status.StartTime, metav1.Time{})
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: containerName, State: corev1.ContainerState{Terminated: exit}}}
 	if code == 0 {
 		exit.Reason = "Completed"

@@ -16,15 +16,14 @@ func TestBrokenProgramFailsDespiteSlowPods(t *testing.T) {
 	tests := map[string]struct {
 		workerHook bool
 		restarts   int32
-		reason     string
 	}{
-		"an exception from the worker hook is counted at once":     {workerHook: true, reason: trainer.FailureError},
-		"any other error is counted after the limit of suspicions": {restarts: maxSuspicions, reason: trainer.FailurePodLost},
+		"an exception from the worker hook is counted at once":     {workerHook: true},
+		"any other error is counted after the limit of suspicions": {restarts: maxExcused},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			settings := settings{restartedBy: actorController, brokenProgram: true, slowPods: true, workerHook: test.workerHook}
-			want := result{state: trainer.TrainJobFailed, reason: test.reason, restarts: test.restarts, counted: 1}
+			want := result{state: trainer.TrainJobFailed, reason: trainer.FailureError, restarts: test.restarts, counted: 1}
 
 			runScript(t, settings, want, func(s *script) {
 				s.startTrainJob(2)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -60,12 +61,15 @@ func TestInterruptionSeenBeforeOwnerIsCached(t *testing.T) {
 	}
 }
 
-// The Job counts a succeeded pod that no longer exists. That pod is not the one on the deleted node.
-func TestDrainedSuccessIsNotAttributedToLostPod(t *testing.T) {
+// The Job counts a succeeded pod that no longer exists. It could be the one on the deleted node, so the attempt is repeated.
+func TestDrainedSuccessAfterLostPod(t *testing.T) {
 	settings := waitingJob
 	settings.podRetries = 1
 
-	runScript(t, settings, completed, func(s *script) {
+	want := completed
+	want.restarts = 1
+
+	runScript(t, settings, want, func(s *script) {
 		s.startTrainJob(2)
 		lost := s.pod(0)
 		s.loseNode(lost)
@@ -76,8 +80,9 @@ func TestDrainedSuccessIsNotAttributedToLostPod(t *testing.T) {
 		s.settle()
 
 		lost.deleteNode(s.ctx)
-		s.settle()
+		s.awaitNextAttempt(lost)
 		s.exit(s.pod(0), 0)
+		s.exit(s.pod(1), 0)
 	})
 }
 
@@ -114,13 +119,26 @@ func TestResumeDoesNotRepeatSucceededTraining(t *testing.T) {
 
 // The loss of index 0 ends the attempt of an elastic TrainJob, even if status.elastic has never been written.
 func TestRendezvousHostLostBeforeFirstStatus(t *testing.T) {
-	settings := waitingElasticJob
-	settings.statusOutage = true
+	for name, test := range map[string]struct {
+		settings settings
+		want     result
+	}{
+		"the Job replaces the pod at once":                    {settings: elasticJob, want: restartedOnce},
+		"podReplacementPolicy: Failed waits for the lost pod": {settings: waitingElasticJob, want: waitsForLostPod},
+	} {
+		t.Run(name, func(t *testing.T) {
+			test.settings.statusOutage = true
 
-	runScript(t, settings, restartedOnce, func(s *script) {
-		s.startTrainJob(1)
-		s.loseNode(s.pod(0))
-	})
+			runScript(t, test.settings, test.want, func(s *script) {
+				s.startTrainJob(1)
+				lost := s.pod(0)
+				s.loseNode(lost)
+				if test.want.restarts > 0 {
+					s.awaitNextAttempt(lost)
+				}
+			})
+		})
+	}
 }
 
 // Without a backoffLimit, the controller neither completes nor restarts such a TrainJob. It reports the interruption.
@@ -294,32 +312,18 @@ func TestHealthyTrainingOutlastsRejectedWrites(t *testing.T) {
 	})
 }
 
-// Without the hook, the error can be the consequence of the peer that has not started.
+// A crash at the start is no rendezvous timeout, so the peer that has not started does not excuse it.
 func TestCrashBeforePeerStarts(t *testing.T) {
-	for name, test := range map[string]struct {
-		workerHook bool
-		want       result
-	}{
-		"an exception from the worker hook is counted": {
-			workerHook: true,
-			want:       result{state: trainer.TrainJobFailed, reason: trainer.FailureError, restarts: 1, counted: 1},
-		},
-		"any other error is not": {
-			want: result{state: trainer.TrainJobRunning, reason: trainer.ReasonPodsReady, restarts: 2},
-		},
-	} {
+	for name, settings := range map[string]settings{"with the worker hook": hookedJob, "without it": plainJob} {
 		t.Run(name, func(t *testing.T) {
-			runScript(t, settings{restartedBy: actorController, workerHook: test.workerHook}, test.want, func(s *script) {
+			runScript(t, settings, failedAfterOneRestart, func(s *script) {
 				s.startTrainJob(2)
-				peer := s.pod(1)
-				s.inject(s.pod(0), nodeShutDown)
-				s.exit(peer, 143)
-				time.Sleep(longestRestart)
+				s.lacksNode.Store(true)
+				host := s.pod(0)
+				s.inject(host, nodeShutDown)
+				s.awaitNextAttempt(host)
 
-				peer = s.pod(1)
-				peer.updateStatus(func(pod *corev1.Pod) { pod.Status = corev1.PodStatus{Phase: corev1.PodPending} })
-				s.inject(s.pod(0), podCrashed)
-				s.exit(peer, 143)
+				s.crash()
 			})
 		})
 	}
@@ -348,5 +352,52 @@ func TestDeadlineAfterFailureBeforeFirstStatus(t *testing.T) {
 		s.deadlineSeconds = new(int64(20))
 		s.startTrainJob(1)
 		s.inject(s.pod(0), gpuFailed)
+	})
+}
+
+// The JobSet was built without a backoffLimit. The limit of the second snapshot comes too late, although no status precedes it.
+func TestSnapshotReplacedBeforeFirstStatus(t *testing.T) {
+	want := result{state: trainer.TrainJobFailed, reason: trainer.FailureError}
+
+	runScript(t, settings{statusOutage: true}, want, func(s *script) {
+		s.startTrainJob(1)
+		s.patch(actorAdmin, runtimeKey, `{"spec":{"runPolicy":{"backoffLimit":1}}}`)
+		s.settle()
+		s.delete(actorUser, snapshotKey(scriptedJob.name), deleteBackground)
+
+		time.Sleep(2 * time.Minute)
+		s.inject(s.pod(0), podCrashed)
+	})
+}
+
+// Timestamps do not show that the suspension deleted the pod before the Job was resumed.
+func TestSuspendAndResumeWithinOneSecond(t *testing.T) {
+	runScript(t, elasticJob, running, func(s *script) {
+		s.startTrainJob(1)
+		pod := s.pod(0)
+		s.patch(actorUser, scriptedJob, harness.SuspendPatch)
+		s.settle()
+		pod.updateStatus(func(pod *corev1.Pod) { setTerminated(pod, 143, "", metav1.Now()) })
+		s.patch(actorUser, scriptedJob, harness.ResumePatch)
+		s.settle()
+
+		deletedAt := pod.current().DeletionTimestamp.Add(-s.gracePeriod)
+		modify(s.simulation, actorJob, key{resource: jobs, name: scriptedJob.name}, func(job *batchv1.Job) {
+			job.Status.StartTime = new(metav1.NewTime(deletedAt))
+		})
+		s.settle()
+		pod.confirmDeletion(s.ctx)
+	})
+}
+
+// The Job has retried the crash, so it is the eviction that ends the attempt.
+func TestEvictionAfterRetriedCrash(t *testing.T) {
+	runScript(t, settings{restartedBy: actorController, podRetries: 1}, restartedOnce, func(s *script) {
+		s.startTrainJob(2)
+		crashed := s.pod(0)
+		evicted := s.pod(1)
+		crashed.injectFault(s.ctx, podCrashed, crashed.newReporter())
+		s.inject(evicted, podEvicted)
+		s.awaitNextAttempt(evicted)
 	})
 }

@@ -3,10 +3,13 @@ package model
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -26,6 +29,8 @@ type script struct {
 	random *rand.Rand
 	// deadlineSeconds is the activeDeadlineSeconds of the TrainJob that startTrainJob creates, or nil.
 	deadlineSeconds *int64
+	// backoffLimit is the backoffLimit of that TrainJob, if the controller restarts it.
+	backoffLimit int32
 	// crashController stops the current controller process.
 	crashController func()
 }
@@ -98,7 +103,7 @@ func (s *script) stallWatch(resource string) (resume func()) {
 	return func() { s.stalledWatches.Delete(resource) }
 }
 
-// startTrainJob creates the TrainJob and waits for its pods. If the controller restarts it, its backoffLimit is 0.
+// startTrainJob creates the TrainJob and waits for its pods.
 func (s *script) startTrainJob(nodes int32) {
 	job := builders.TrainJob(scriptedJob.name,
 		builders.Runtime(trainer.TrainingRuntimeKind, runtimeKey.name),
@@ -106,7 +111,7 @@ func (s *script) startTrainJob(nodes int32) {
 		builders.Trainer(trainer.Trainer{NumNodes: &nodes}))
 	job.Spec.ActiveDeadlineSeconds = s.deadlineSeconds
 	if s.restartedBy == actorController {
-		job.Spec.BackoffLimit = new(int32(0))
+		job.Spec.BackoffLimit = new(s.backoffLimit)
 	}
 	if s.reporting {
 		job.Spec.ProgressDeadlineSeconds = new(int32(minProgressDeadlineSeconds))
@@ -144,6 +149,45 @@ func (s *script) inject(pod *rank, kind string) {
 func (s *script) exit(pod *rank, code int32) {
 	pod.exit(s.ctx, code, "")
 	s.settle()
+}
+
+// crash raises an exception in index 0, and waits for the next attempt.
+func (s *script) crash() {
+	pod := s.pod(0)
+	s.inject(pod, podCrashed)
+	s.awaitNextAttempt(pod)
+}
+
+// awaitNextAttempt stops the deleted pods of a pod's attempt, until the next attempt has started or the TrainJob has failed.
+func (s *script) awaitNextAttempt(pod *rank) {
+	for range longestRestart / reactionTime {
+		s.settle()
+
+		s.server.mu.Lock()
+		a := pod.training.attempt
+		ranks := slices.Clone(pod.training.ranks)
+		done := a.history.attempts[a.number+1] != nil || hasNoRetries(a.history.job)
+		s.server.mu.Unlock()
+
+		for _, r := range ranks {
+			if current := r.current(); current != nil && r.isDeleted() && !isTerminal(current) {
+				r.exit(s.ctx, 143, "")
+			}
+		}
+		if done {
+			s.settle()
+			return
+		}
+	}
+	s.t.Fatalf("The attempt of pod %s was not replaced", pod.pod.Name)
+}
+
+// wantCause checks that status.lastFailure names a pod.
+func (s *script) wantCause(pod *corev1.Pod) {
+	s.t.Helper()
+	if cause := s.server.trainJob(s.server.get(scriptedJob)).Status.LastFailure; cause == nil || cause.Pod != pod.Name {
+		s.t.Errorf("Got lastFailure %s, want pod %s", toJSON(cause), pod.Name)
+	}
 }
 
 // loseNode disconnects a pod's node for good, which leaves the pod terminating.

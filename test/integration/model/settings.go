@@ -29,7 +29,7 @@ type settings struct {
 	gracePeriod time.Duration
 	// slowPods is true if deleted pods terminate only after they are considered lost, although their nodes are healthy.
 	slowPods bool
-	// fullCluster is true if there is no spare node. After a restart, a pod may have no node at all.
+	// fullCluster is true if there is no spare node. A pod may have no node at all.
 	fullCluster bool
 	// brokenProgram is true if the training code raises an exception in every attempt.
 	brokenProgram bool

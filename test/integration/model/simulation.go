@@ -57,6 +57,8 @@ type simulation struct {
 
 	// stalledWatches contains the resources whose watches deliver no events.
 	stalledWatches sync.Map
+	// lacksNode is set by a script if the last index of the Jobs that start from now on finds no node.
+	lacksNode atomic.Bool
 	// progressServer is the progress server of the current controller process, or nil if no process is running.
 	progressServer atomic.Pointer[progress.Server]
 	// ranks holds the process of each pod. The server's mutex guards it, and the state that ranks share.
@@ -128,7 +130,7 @@ func (s *simulation) startActors(ctx context.Context, random *rand.Rand, actors 
 
 // checkSteadyState waits for the cluster to recover from the faults, and checks the liveness invariants. A broken program
 // and a slow pod have a fault in every attempt, so the wait starts at the last fault. An endless loop of attempts violates
-// checkBoundedAttempts or maxWrites instead.
+// checkFailingProgram or maxWrites instead.
 func (s *simulation) checkSteadyState() {
 	period := recoveryPeriod
 	if s.reporting {

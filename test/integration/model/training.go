@@ -232,17 +232,18 @@ func (c *checker) checkStalled(a *attempt, job *trainer.TrainJob) {
 	c.count("stopped: " + a.faults[i].kind)
 }
 
-// checkNoFalsePositive checks that a status update does not report a failure for a healthy TrainJob or pod. A misleading
-// pod can be the only one that shows a failure so far, so checkMisleadingCause checks it when the attempt ends.
+// checkNoFalsePositive checks that a status update does not report a failure for a healthy TrainJob or pod.
 func (c *checker) checkNoFalsePositive(h *history, job *trainer.TrainJob) {
-	switch f := job.Status.LastFailure; {
+	f := job.Status.LastFailure
+	misleads := func(a *attempt) bool { return c.obscurePeerErrors && a.hasPeerError(f.Pod) }
+	switch {
 	case f == nil:
 	case f.Reason == trainer.FailureDeleted:
 		// With stale caches, the controller cannot tell that a deletion was part of a suspension, a scale-down or the deletion
 		// of the JobSet. checkEnd verifies that this does not end the attempt.
 	case len(h.faultyPods) == 0:
 		c.addViolationf("healthy TrainJob %s has lastFailure %s", job.Name, toJSON(f))
-	case f.Reason == trainer.FailureError && f.Pod != "" && !slices.Contains(h.faultyPods, f.Pod) && !h.misleadingPods.Has(f.Pod):
+	case f.Reason == trainer.FailureError && f.Pod != "" && !slices.Contains(h.faultyPods, f.Pod) && !slices.ContainsFunc(h.allAttempts, misleads):
 		c.addViolationf("TrainJob %s reports healthy pod %s in status.lastFailure", job.Name, f.Pod)
 	}
 }

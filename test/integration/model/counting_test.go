@@ -1,0 +1,259 @@
+package model
+
+import (
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// longRun is long enough for a rendezvous to time out, and for an attempt to reset the number of excused attempts.
+const longRun = 15 * time.Minute
+
+var (
+	plainJob = settings{restartedBy: actorController}
+	// The Job of an elastic TrainJob replaces a failed pod.
+	elasticJob = settings{restartedBy: actorController, workerHook: true, elastic: true, podRetries: 1}
+
+	failedAfterOneRestart = result{state: trainer.TrainJobFailed, reason: trainer.FailureError, restarts: 1, counted: 1}
+)
+
+func TestRendezvousTimeout(t *testing.T) {
+	t.Run("a pod finds no node in the first attempt", func(t *testing.T) {
+		runScript(t, plainJob, restartedOnce, func(s *script) {
+			s.lacksNode.Store(true)
+			s.startTrainJob(2)
+			time.Sleep(longRun)
+
+			s.lacksNode.Store(false)
+			host := s.pod(0)
+			host.timeOut(s.ctx)
+			s.awaitNextAttempt(host)
+			s.wantCause(host.training.missingPod)
+		})
+	})
+
+	t.Run("the waiting pod starts at once on the node that the timeout has freed", func(t *testing.T) {
+		want := running
+		want.restarts = 2
+
+		runScript(t, plainJob, want, func(s *script) {
+			s.startTrainJob(2)
+			s.lacksNode.Store(true)
+			evicted := s.pod(0)
+			s.inject(evicted, podEvicted)
+			s.awaitNextAttempt(evicted)
+			time.Sleep(longRun)
+
+			s.lacksNode.Store(false)
+			host := s.pod(0)
+			host.timeOut(s.ctx)
+
+			waiting := podKey(host.training.missingPod)
+			modify(s.simulation, actorKubelet, waiting, func(pod *corev1.Pod) {
+				pod.Spec.NodeName = host.pod.Spec.NodeName
+				pod.Status.Conditions = nil
+				setRunning(pod)
+			})
+			s.startPod(s.ctx, forkRand(s.random), waiting, host.training)
+			s.awaitNextAttempt(host)
+		})
+	})
+}
+
+func TestExcusedAttemptsRunOut(t *testing.T) {
+	t.Run("the cause names the missing pod", func(t *testing.T) {
+		want := result{state: trainer.TrainJobFailed, reason: trainer.FailurePodNotStarted, restarts: maxExcused, counted: 1}
+
+		runScript(t, plainJob, want, func(s *script) {
+			s.lacksNode.Store(true)
+			s.startTrainJob(2)
+			for range maxExcused + 1 {
+				time.Sleep(longRun)
+				host := s.pod(0)
+				host.timeOut(s.ctx)
+				s.awaitNextAttempt(host)
+			}
+		})
+	})
+
+	t.Run("the cause names the deleted pod", func(t *testing.T) {
+		want := result{state: trainer.TrainJobFailed, reason: trainer.FailureDeleted, restarts: maxExcused, counted: 1}
+
+		runScript(t, plainJob, want, func(s *script) {
+			s.startTrainJob(2)
+			for range maxExcused + 1 {
+				deleted := s.pod(1)
+				s.inject(deleted, podDeleted)
+				s.awaitNextAttempt(deleted)
+			}
+		})
+	})
+}
+
+// The survivor's pod keeps running, so its Job never fails, and Kubernetes marks the dead node only later.
+func TestNodeLossBehindSidecar(t *testing.T) {
+	runScript(t, plainJob, restartedOnce, func(s *script) {
+		s.startTrainJob(2)
+		survivor := s.pod(0)
+		lost := s.pod(1)
+
+		lost.recordFault(nodeLost, time.Now())
+		survivor.updateStatus(func(pod *corev1.Pod) {
+			sidecar := pod.Status.ContainerStatuses[0]
+			sidecar.Name = "sidecar"
+			pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{Name: sidecar.Name})
+
+			setTerminated(pod, 1, peerError, metav1.Now())
+			setReadiness(pod, corev1.ConditionFalse, "ContainersNotReady")
+			pod.Status.Phase = corev1.PodRunning
+			pod.Status.ContainerStatuses = append(pod.Status.ContainerStatuses, sidecar)
+		})
+
+		time.Sleep(50 * time.Second)
+		lost.markNodeNotReady()
+		time.Sleep(time.Minute)
+		lost.expireToleration()
+		s.settle()
+		s.exit(survivor, 1)
+	})
+}
+
+func TestPeerErrorAfterEvictedPodIsReplaced(t *testing.T) {
+	runScript(t, elasticJob, restartedOnce, func(s *script) {
+		s.startTrainJob(2)
+		evicted := s.pod(1)
+		s.inject(evicted, podEvicted)
+		s.exit(evicted, 143)
+		s.pod(1) // The replacement is ready.
+
+		host := s.pod(0)
+		host.raisePeerError(s.ctx)
+		s.awaitNextAttempt(host)
+	})
+}
+
+// The controller does not compare the times of two failures. It counts the error when it recurs.
+func TestAmbiguousAttemptIsNotCounted(t *testing.T) {
+	t.Run("the peer of a crashed pod is drained", func(t *testing.T) {
+		runScript(t, hookedJob, failedAfterOneRestart, func(s *script) {
+			s.startTrainJob(2)
+			crashed := s.pod(0)
+			peer := s.pod(1)
+			s.inject(crashed, podCrashed)
+			s.inject(peer, podEvicted)
+			s.exit(peer, 143)
+			s.awaitNextAttempt(crashed)
+
+			s.crash()
+		})
+	})
+
+	t.Run("elastic training crashes after an eviction", func(t *testing.T) {
+		runScript(t, elasticJob, failedAfterOneRestart, func(s *script) {
+			s.startTrainJob(2)
+			evicted := s.pod(1)
+			s.inject(evicted, podEvicted)
+			s.exit(evicted, 143)
+			time.Sleep(longRun)
+			s.crash()
+
+			s.crash()
+		})
+	})
+}
+
+func TestJobIsDeleted(t *testing.T) {
+	runScript(t, plainJob, restartedOnce, func(s *script) {
+		s.startTrainJob(1)
+		pod := s.pod(0)
+		pod.recordFault(podDeleted, time.Now())
+		s.delete(actorUser, key{resource: jobs, name: scriptedJob.name}, deleteBackground)
+		s.settle()
+		s.exit(pod, 143)
+	})
+}
+
+func TestDeletionWhileControllerIsDown(t *testing.T) {
+	t.Run("it is excused if no pod has failed by itself", func(t *testing.T) {
+		runScript(t, plainJob, restartedOnce, func(s *script) {
+			s.startTrainJob(2)
+			peer := s.pod(0)
+			deleted := s.pod(1)
+			s.crashController()
+
+			s.inject(deleted, podDeleted)
+			s.exit(peer, 143)
+			s.exit(deleted, 143)
+			s.startController()
+		})
+	})
+
+	t.Run("it is counted if only the error of a peer remains", func(t *testing.T) {
+		want := result{state: trainer.TrainJobFailed, reason: trainer.FailurePeerFailed, counted: 1}
+
+		runScript(t, waitingJob, want, func(s *script) {
+			s.startTrainJob(2)
+			peer := s.pod(0)
+			deleted := s.pod(1)
+			s.crashController()
+
+			s.inject(deleted, podDeleted)
+			peer.raisePeerError(s.ctx)
+			s.exit(deleted, 143)
+			s.startController()
+		})
+	})
+}
+
+// The backoffLimit is 2.
+func TestFailingProgramIsStopped(t *testing.T) {
+	failed := result{state: trainer.TrainJobFailed, reason: trainer.FailureError, restarts: 2, counted: 3}
+
+	t.Run("after one good start, it crashes before its peer has started", func(t *testing.T) {
+		runScript(t, plainJob, failed, func(s *script) {
+			s.backoffLimit = 2
+			s.startTrainJob(2)
+			s.lacksNode.Store(true)
+			for range 3 {
+				s.crash()
+			}
+		})
+	})
+
+	t.Run("it is elastic, and loses a pod in every long attempt", func(t *testing.T) {
+		want := failed
+		want.restarts += maxExcused
+
+		runScript(t, elasticJob, want, func(s *script) {
+			s.backoffLimit = 2
+			s.startTrainJob(2)
+			for range want.restarts + 1 {
+				evicted := s.pod(1)
+				s.inject(evicted, podEvicted)
+				s.exit(evicted, 143)
+				time.Sleep(longRun)
+				s.crash()
+			}
+		})
+	})
+
+	t.Run("it stalls in every long attempt", func(t *testing.T) {
+		want := failed
+		want.reason = string(trainer.StallPodsNotReady)
+
+		runScript(t, settings{restartedBy: actorController, reporting: true}, want, func(s *script) {
+			s.backoffLimit = 2
+			s.startTrainJob(2)
+			for range 3 {
+				time.Sleep(longRun)
+				hung := s.pod(0)
+				s.inject(hung, podUnready)
+				s.awaitNextAttempt(hung)
+			}
+		})
+	})
+}

@@ -1,0 +1,248 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// This file checks the guarantees of recovery. It compares the API objects with what really happened, and does not know the
+// rules by which the controller decides.
+
+// maxExcused is the number of attempts that can get the benefit of the doubt.
+const maxExcused = 16
+
+// checkCorrectProgram checks that an attempt whose code had no error is not counted, if the controller could observe what
+// ended it. Only counted attempts can fail a TrainJob.
+func (c *checker) checkCorrectProgram(a *attempt, after *trainer.TrainJob) {
+	if slices.ContainsFunc(a.faults, (*podFault).isCodeError) {
+		return
+	}
+
+	cause := after.Status.LastFailure
+	excuses := filter(a.faults, func(f *podFault) bool { return c.isExcuse(a, f) })
+	uncounted := after.Status.Restarts - getCountedFailures(a.history.job)
+	switch {
+	case !a.counted:
+		c.count("correct program excused: " + string(cause.Category))
+	case len(excuses) == 0:
+		c.count("correct program counted without an observed excuse")
+	case uncounted < maxExcused:
+		c.addViolationf("fault %q of pod %s was counted against a correct program: %s", excuses[0].kind, excuses[0].pod.Name, toJSON(cause))
+	case !slices.ContainsFunc(a.faults, func(f *podFault) bool { return f.pod.Name == cause.Pod }):
+		c.addViolationf("a correct program has run out of excused attempts, but the cause does not name pod %s: %s",
+			excuses[0].pod.Name, toJSON(cause))
+	}
+}
+
+// isExcuse reports whether a fault is not the program's, and the controller can know that.
+func (c *checker) isExcuse(a *attempt, f *podFault) bool {
+	switch {
+	case f.is(nodeFaults...):
+		return !a.allPodsHave(f.kind) // A fault that every pod has points to the TrainJob rather than to a node.
+	case f.is(podUnscheduled):
+		return true
+	case f.is(podDeleted) && len(a.peerErrors) > 0:
+		// Only the order of the watch events distinguishes this from the deletion of a crashed pod's peers by their Job.
+		return f.watched && c.isObservable(f)
+	}
+
+	return f.isDisruption() && c.isObservable(f)
+}
+
+// allPodsHave reports whether each of several indexes has had a type of fault.
+func (a *attempt) allPodsHave(kind string) bool {
+	indexes := sets.New[int]()
+	for _, f := range a.faults {
+		if f.is(kind) {
+			indexes.Insert(getIndex(f.pod))
+		}
+	}
+
+	job := a.history.job
+
+	return indexes.Len() > 1 && indexes.Len() >= int(ptr.Deref(job.Status.Resources.NumNodes, getNumNodes(job)))
+}
+
+// checkComplete checks that a TrainJob is Complete only after training, unless the controller could not observe the
+// interruption.
+func (c *checker) checkComplete(h *history, job *trainer.TrainJob) {
+	if getEffectiveLimits(job).BackoffLimit == nil || job.DeletionTimestamp != nil {
+		if !slices.ContainsFunc(h.allAttempts, func(a *attempt) bool { return !a.succeededAt.IsZero() }) {
+			c.addViolationf("TrainJob %s is Complete, but no owned JobSet has succeeded", job.Name)
+		}
+		return
+	}
+
+	switch a := h.attempts[job.Status.Restarts+1]; {
+	case a == nil || a.succeededAt.IsZero():
+		c.addViolationf("TrainJob %s is Complete, but no owned JobSet has succeeded in the current attempt", job.Name)
+	case a.isTrained():
+		c.count("complete with backoffLimit")
+	case slices.ContainsFunc(a.interruptions, c.isObservable) && c.server.objects[key{resource: jobs, name: job.Name}] != nil:
+		// Only the Job shows that it has counted the pod as succeeded.
+		c.addViolationf("TrainJob %s is Complete, but its training was interrupted", job.Name)
+	default:
+		c.count("unobserved interruption completed")
+	}
+}
+
+// checkFailingProgram checks that a program is stopped with its error after backoffLimit + 1 attempts, plus those that had a
+// real disruption, plus at most maxExcused. checkRetry stops it at the limit, so this bounds the attempts that are not counted.
+func (c *checker) checkFailingProgram(a *attempt, after *trainer.TrainJob) {
+	h := a.history
+	cause := after.Status.LastFailure
+	codeErrors := filter(a.faults, (*podFault).isCodeError)
+	if len(codeErrors) == 0 || slices.ContainsFunc(a.faults, (*podFault).isDisruption) {
+		return
+	}
+
+	// A suspension and a scale-down delete pods too.
+	unambiguous := len(codeErrors) == len(a.faults) && !h.everSuspended && !h.everScaled
+	if !a.counted {
+		h.excusedErrors++
+		if unambiguous || h.excusedErrors > maxExcused {
+			c.addViolationf("the error of attempt %d was not counted, after %d others: %s", a.number, h.excusedErrors-1, toJSON(cause))
+		}
+		return
+	}
+
+	if c.brokenProgram && hasNoRetries(after) {
+		c.count(fmt.Sprintf("broken program failed: slowPods=%t workerHook=%t", c.slowPods, c.workerHook))
+	}
+
+	isCause := func(f *podFault) bool { return f.pod.Name == cause.Pod || f.is(hangs...) }
+	misled := c.obscurePeerErrors && a.hasPeerError(cause.Pod)
+	hasNodeFault := slices.ContainsFunc(a.faults, func(f *podFault) bool { return f.is(nodeFaults...) })
+	if !slices.ContainsFunc(codeErrors, isCause) && !misled && !hasNodeFault {
+		c.addViolationf("attempt %d was counted without the error of pod %s: %s", a.number, codeErrors[0].pod.Name, toJSON(cause))
+	}
+}
+
+// checkRetry checks that the TrainJob fails if a counted failure exceeds the limit or matches a FailJob rule, and only then.
+func (c *checker) checkRetry(a *attempt, after *trainer.TrainJob) {
+	failures := getCountedFailures(after)
+	limit := *getEffectiveLimits(after).BackoffLimit
+	got := getOutcome(after)
+
+	var want string
+	switch {
+	case !a.counted:
+	case isPastSyncWindow(a.failedByPolicyAt), got == failedByPolicy && !a.failedByPolicyAt.IsZero():
+		want = failedByPolicy
+	case failures > limit:
+		want = backoffLimitExceeded
+	}
+
+	if got != want {
+		c.addViolationf("TrainJob %s has outcome %q with %d counted failures and backoffLimit %d, want %q",
+			after.Name, got, failures, limit, want)
+	}
+}
+
+// checkCountedOnce checks that a status update ends at most one attempt, and that the counters change only then. It returns
+// that attempt, or nil.
+func (c *checker) checkCountedOnce(h *history, after *trainer.TrainJob) *attempt {
+	before := h.job
+	restarts := after.Status.Restarts - before.Status.Restarts
+	counted := getCountedFailures(after) - getCountedFailures(before)
+	exceeded := hasNoRetries(after) && !hasNoRetries(before)
+	number := before.Status.Restarts + 1
+
+	switch a := h.attempts[number]; {
+	case restarts == 0 && counted == 0 && !exceeded:
+	case restarts < 0 || restarts > 1 || counted < 0 || counted > 1 || (restarts == 1) == exceeded:
+		c.addViolationf("attempt %d is not counted once: restarts changed by %d and countedFailures by %d", number, restarts, counted)
+	case a == nil:
+		c.addViolationf("attempt %d is not counted once: it was ended before its JobSet was created", number)
+	case after.Status.LastFailure == nil || after.Status.LastFailure.Attempt != number:
+		c.addViolationf("attempt %d was ended with lastFailure %s", number, toJSON(after.Status.LastFailure))
+	default:
+		a.ended = true
+		a.counted = counted == 1
+		return a
+	}
+
+	return nil
+}
+
+// checkRecordedOnce checks that the write that ends an attempt adds its record to status.attempts, and that no other write
+// changes that list. This includes the writes for a finished TrainJob, which the controller computes from a trimmed copy.
+func (c *checker) checkRecordedOnce(before, after *trainer.TrainJob) {
+	old := before.Status.Attempts
+	got := after.Status.Attempts
+	number := before.Status.Restarts + 1
+	recorded := len(got) > 0 && got[len(got)-1].Attempt == number
+
+	var ended bool
+	switch {
+	case getEffectiveLimits(after).BackoffLimit == nil, getOutcome(before) != "":
+	case getOutcome(after) == deadlineExceeded, getOutcome(after) == progressDeadlineExceeded:
+		ended = recorded // The attempt may have failed just before.
+	default:
+		ended = after.Status.Restarts == number || hasNoRetries(after)
+	}
+
+	want := old
+	if ended && recorded {
+		record := got[len(got)-1]
+		c.checkRecord(record, before, after)
+		want = append(slices.Clone(old), record)
+	}
+	if len(want) > trainer.MaxAttemptRecords && len(got) == trainer.MaxAttemptRecords {
+		c.count("record dropped")
+		want = filter(want, func(wanted trainer.AttemptRecord) bool {
+			return slices.ContainsFunc(got, func(r trainer.AttemptRecord) bool { return r.Attempt == wanted.Attempt })
+		})
+	}
+
+	if (ended && !recorded) || !equality.Semantic.DeepEqual(got, want) {
+		c.addViolationf("attempt %d is not recorded once: status.attempts changed from %s to %s", number, toJSON(old), toJSON(got))
+	}
+}
+
+// checkRecord checks that a new record agrees with the rest of the status update.
+func (c *checker) checkRecord(record trainer.AttemptRecord, before, after *trainer.TrainJob) {
+	c.count("attempt recorded")
+
+	cause := ptr.Deref(after.Status.LastFailure, trainer.Failure{})
+	counted := getCountedFailures(after) > getCountedFailures(before)
+	if record.Category != cause.Category || record.Reason != cause.Reason || record.Node != cause.Node || record.Counted != counted {
+		c.addViolationf("record %s does not match lastFailure %s with counted=%t", toJSON(record), toJSON(cause), counted)
+	}
+
+	ready := ptr.Deref(record.ReadyTime, record.StartTime)
+	if !slices.IsSortedFunc([]time.Time{record.StartTime.Time, ready.Time, record.EndTime.Time, time.Now()}, time.Time.Compare) {
+		c.addViolationf("the times of record %s are out of order", toJSON(record))
+	}
+}
+
+// checkNoOverlap checks that all pods of a TrainJob's ended attempts are terminal, gone or lost when an object is created
+// for another JobSet.
+func (c *checker) checkNoOverlap(h *history, created string, jobSet types.UID) {
+	for _, o := range c.server.listLocked(pods) {
+		pod := c.server.pod(o)
+		a := c.attempts[types.UID(pod.Labels[jobset.JobSetUIDKey])]
+		switch {
+		case a.history != h || !a.ended || a.jobSet == jobSet || isTerminal(pod):
+		case isLost(pod) && time.Since(pod.DeletionTimestamp.Time) < lostAfter:
+			c.count("restarted without waiting for the grace period")
+		case isLost(pod):
+			c.count("restarted despite a lost pod")
+		default:
+			c.addViolationf("attempts overlap: %s was created while pod %s can still run", created, pod.Name)
+		}
+	}
+}
+
+func filter[T any](items []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
+}
