@@ -202,7 +202,9 @@ func withoutSharedFaults(a *attempt, failures []failure) []failure {
 	indexes := sets.New[int32]()
 	nodes := sets.New[string]()
 	for _, f := range filter(failures, isSame) {
-		indexes.Insert(ptr.Deref(f.Index, -1))
+		if index := ptr.Deref(f.Index, -1); index < *a.status.Resources.NumNodes { // A scale-down can have removed the pod.
+			indexes.Insert(index)
+		}
 		nodes.Insert(f.Node)
 	}
 	if nodes.Len() < 2 || indexes.Len() < int(*a.status.Resources.NumNodes) {
