@@ -97,8 +97,8 @@ func (a *attempt) stoppedOnRequest(pod *podinfo.Pod) bool {
 	switch job := a.jobOf[pod.Member]; {
 	case job == nil:
 		return a.stopping()
-	case pod.Failure.Time.Time.Before(job.StartedAt):
-		return true // A lost pod can outlast the suspension.
+	case pod.CreationTimestamp.Time.Before(job.StartedAt) && !pod.Failure.Time.After(job.StartedAt):
+		return true // A lost pod can outlast the suspension, and a resume can follow within the same second.
 	case job.SuccessCriteriaMet || job.Failed:
 		return false // The deletion may be the reason for the Job's result.
 	default:
