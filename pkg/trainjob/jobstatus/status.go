@@ -121,7 +121,12 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 
 // recordObservations updates the fields that do not depend on the state.
 func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, observed Observed, now metav1.Time) {
-	next.Lifecycle = new(trainjob.Limits(trainjob.WithRunPolicy(job, observed.RunPolicy)))
+	policy := observed.RunPolicy.DeepCopy()
+	if policy != nil && observed.JobSet != nil && !trainjob.IsSingleAttempt(observed.JobSet) {
+		policy.BackoffLimit = nil // The JobSet was built from an earlier snapshot, so the controller cannot restart it.
+	}
+
+	next.Lifecycle = new(trainjob.Limits(trainjob.WithRunPolicy(job, policy)))
 	next.Lifecycle.ActiveDeadlineFrom = trainjob.DeadlineFrom(job, observed.DeadlineFrom)
 	next.RuntimeSnapshot = cmp.Or(observed.Snapshot, next.RuntimeSnapshot)
 	next.Resources.NumNodes = cmp.Or(observed.Nodes, next.Resources.NumNodes)

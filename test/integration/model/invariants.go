@@ -414,6 +414,9 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 		}
 		if before.Status.RuntimeSnapshot == nil {
 			wantLimits = specLimits(before, c.runPolicies[revision])
+			if h.attempts[0] != nil && getEffectiveLimits(after).BackoffLimit == nil {
+				wantLimits.BackoffLimit = before.Spec.BackoffLimit // A JobSet was built from an earlier snapshot without a limit.
+			}
 		}
 	}
 	if got := getEffectiveLimits(after); !reflect.DeepEqual(got, wantLimits) {
