@@ -83,6 +83,9 @@ func (q *FairQueue) Done(key cache.ObjectName) {
 
 // Queue is a FairQueue with its worker loop.
 type Queue struct {
+	// MaxWorkersPerNamespace limits the workers that one namespace can use. Zero means all but one. Set it before Run.
+	MaxWorkersPerNamespace int
+
 	name        metrics.Queue
 	config      *Config
 	syncHandler SyncHandler
@@ -111,6 +114,9 @@ func (q *Queue) AddAfter(key cache.ObjectName, delay time.Duration) {
 	q.workqueue.AddAfter(key, delay)
 }
 
+// NumRequeues returns how many syncs of a key have failed in a row.
+func (q *Queue) NumRequeues(key cache.ObjectName) int { return q.workqueue.NumRequeues(key) }
+
 // Run starts the given number of workers and blocks until ctx is done. It then waits up to Config.DrainTimeout for
 // in-flight syncs. Queued keys are dropped, because the next leader relists all objects.
 func (q *Queue) Run(ctx context.Context, workers int) {
@@ -120,6 +126,9 @@ func (q *Queue) Run(ctx context.Context, workers int) {
 
 	logger.V(2).Info("Starting workers", "count", workers)
 	q.workqueue.SetWorkers(workers)
+	if q.MaxWorkersPerNamespace > 0 {
+		q.workqueue.namespaces.setLimit(q.MaxWorkersPerNamespace)
+	}
 	var wg sync.WaitGroup
 	for range workers {
 		wg.Go(func() { q.runWorker(syncCtx) })

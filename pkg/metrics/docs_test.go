@@ -108,7 +108,7 @@ var sections = []struct {
 	},
 	{
 		heading: "Work queues",
-		text: "These metrics come from client-go. `name` is the work queue: `snapshot`, `jobset`, `deadline`, `ttl` or `progress`. " +
+		text: "These metrics come from client-go. `name` is the work queue: `snapshot`, `jobset`, `deadline`, `ttl`, `logs` or `progress`. " +
 			"`workqueue_retries_total` counts every delayed requeue, including those for deadlines. " +
 			"To count failures, use the `result` label of `trainjob_controller_sync_duration_seconds`.",
 		includes: hasAnyPrefix("workqueue_"),
@@ -142,7 +142,7 @@ var labelDocs = []struct {
 }{
 	{
 		label:  labelQueue,
-		text:   "The work queue: `snapshot`, `jobset`, `deadline` or `ttl`. It matches the `name` label of `workqueue_*`.",
+		text:   "The work queue: `snapshot`, `jobset`, `deadline`, `ttl` or `logs`. It matches the `name` label of `workqueue_*`.",
 		values: toStrings(Queues()),
 	},
 	{

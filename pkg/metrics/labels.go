@@ -22,11 +22,12 @@ const (
 	QueueJobSet   Queue = "jobset"
 	QueueDeadline Queue = "deadline"
 	QueueTTL      Queue = "ttl"
+	QueueLogs     Queue = "logs"
 )
 
 // Queues returns all queue names.
 func Queues() []Queue {
-	return []Queue{QueueSnapshot, QueueJobSet, QueueDeadline, QueueTTL}
+	return []Queue{QueueSnapshot, QueueJobSet, QueueDeadline, QueueTTL, QueueLogs}
 }
 
 // Result is the outcome of a sync.

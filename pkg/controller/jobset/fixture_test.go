@@ -47,6 +47,8 @@ func runWithFixture(t *testing.T, name string, test func(*testing.T, *fixture)) 
 func (f *fixture) restart() {
 	f.c = NewController(f.Config, &controller.SnapshotErrors{}, nil)
 	f.ShutDownOnCleanup(f.c.queue)
+	logs := f.c.logs
+	f.T.Cleanup(func() { logs.Run(f.T.Context()) }) // The context is canceled before cleanup, so this only shuts down the queue.
 }
 
 func (f *fixture) job() *trainer.TrainJob { return ct.Live(f.Fixture, builders.TrainJob("a")) }

@@ -1,6 +1,7 @@
 package jobset
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,44 +11,89 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
 
+const eccError = "CUDA error: uncorrectable ECC error encountered"
+
+// setupLogs starts a TrainJob and the logs controller. Every log has eccError, once the returned channel is closed.
+func (f *fixture) setupLogs() chan<- struct{} {
+	respond := make(chan struct{})
+	f.Kube.PrependReactor("get", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		<-respond
+		return action.GetSubresource() == "log", &runtime.Unknown{Raw: []byte("[rank5]: " + eccError + "\n")}, nil
+	})
+
+	f.Config.SaveLogs = true
+	f.restart()
+	var wg sync.WaitGroup
+	wg.Go(func() { f.c.logs.Run(f.T.Context()) })
+	f.T.Cleanup(wg.Wait)
+
+	f.setupTraining(withBackoffLimit)
+
+	return respond
+}
+
+// aborted makes a pod fail without naming an error, and permits reading its log.
+func (f *fixture) aborted(pod *corev1.Pod) {
+	f.exited(134)(pod)
+	pod.Name = "a-node-0-1"
+	pod.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(f.failingJob(), batchv1.SchemeGroupVersion.WithKind("Job"))}
+	pod.Spec.Containers = []corev1.Container{{Name: "node", TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError}}
+}
+
+// syncAndWait syncs once, waits until the logs controller is idle or blocked, and returns the requeue delay.
+func (f *fixture) syncAndWait() time.Duration {
+	delay, err := f.c.syncHandler(f.T.Context(), key)
+	f.Must(err)
+	synctest.Wait()
+
+	return delay
+}
+
+func (f *fixture) expectRestartWithLog() {
+	f.T.Helper()
+	ct.ExpectContains(f.T, f.configMap(savedlogs.Name("a")).Data["attempt-1.log"], eccError)
+	f.ExpectEvents(`Warning NodeAvoided Node "node-p1"`,
+		"Warning Restarted "+eccError+" (rank 5, node node-p1). Restarting after a node fault (attempt 2, 0 of 1 retries used)")
+}
+
 func TestCauseFromLog(t *testing.T) {
 	runWithFixture(t, "the attempt waits for the log, whose hardware error is not counted", func(t *testing.T, f *fixture) {
-		const eccError = "CUDA error: uncorrectable ECC error encountered"
-		respond := make(chan struct{})
-		f.Kube.PrependReactor("get", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
-			<-respond
-			return action.GetSubresource() == "log", &runtime.Unknown{Raw: []byte("[rank5]: " + eccError + "\n")}, nil
-		})
-
-		f.Config.SaveLogs = true
-		f.restart()
-		f.setupTraining(withBackoffLimit)
+		respond := f.setupLogs()
 		f.Delete(builders.Pod(f.jobSet(), "p1"))
-		f.failJobSet(func(pod *corev1.Pod) {
-			f.exited(134)(pod)
-			pod.Name = "a-node-0-1"
-			pod.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(f.failingJob(), batchv1.SchemeGroupVersion.WithKind("Job"))}
-			pod.Spec.Containers = []corev1.Container{{Name: "node", TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError}}
-		})
-
-		delay, err := f.c.syncHandler(t.Context(), cache.MetaObjectToName(f.job()))
-		f.Must(err)
-		ct.Expect(t, "delay", 2*time.Second, delay)
+		f.failJobSet(f.aborted)
+		ct.Expect(t, "delay", 2*time.Second, f.syncAndWait())
 
 		close(respond)
 		synctest.Wait()
-		f.ExpectRequests("get pods", "get configmaps", "create configmaps")
-		ct.ExpectContains(t, f.configMap(savedlogs.Name("a")).Data["attempt-1.log"], eccError)
+		f.ExpectRequests("get pods")
 
-		f.sync(confirmedWrite...)
-		f.ExpectEvents(`Warning NodeAvoided Node "node-p1"`,
-			"Warning Restarted "+eccError+" (rank 5, node node-p1). Restarting after a node fault (attempt 2, 0 of 1 retries used)")
+		f.syncAndWait()
+		f.expectRestartWithLog()
+	})
+
+	runWithFixture(t, "the log is saved although the Job and pod watches have missed the failure", func(t *testing.T, f *fixture) {
+		respond := f.setupLogs()
+		f.editJobSet(builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Failed: 1}), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
+
+		js := f.jobSet()
+		f.DeleteLive(builders.Pod(js, "p0"), builders.Pod(js, "p1"))
+		f.SetLive(builders.Pod(js, "p1", f.aborted), f.failingJob())
+		for range 2 {
+			f.syncAndWait()
+			f.Step(podWatchTimeout)
+		}
+		ct.Expect(t, "restarts before the log is read", 0, f.job().Status.Restarts)
+
+		close(respond)
+		synctest.Wait()
+		f.syncAndWait()
+		f.expectRestartWithLog()
 	})
 }

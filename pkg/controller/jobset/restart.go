@@ -62,27 +62,29 @@ func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, obse
 }
 
 // confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the
-// cached ones were stale. It returns a Stale error if the attempt has not ended after all.
-func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observed *jobstatus.Observed) error {
+// cached ones were stale. It returns the live children, or a Stale error if the attempt has not ended after all.
+func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observed *jobstatus.Observed) (podinfo.Children, error) {
 	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(o.jobSet.Namespace).Get(ctx, o.jobSet.Name, metav1.GetOptions{})
 	if err != nil {
-		return fmt.Errorf("failed to get JobSet %q: %w", o.jobSet.Name, err)
+		return podinfo.Children{}, fmt.Errorf("failed to get JobSet %q: %w", o.jobSet.Name, err)
 	}
 	if js.UID != o.jobSet.UID {
-		return controller.ErrStale
+		return podinfo.Children{}, controller.ErrStale
 	}
 	live, err := c.GetLiveChildren(ctx, o.job, js)
 	if err != nil {
-		return err
+		return podinfo.Children{}, err
 	}
 
 	// The cached pods may have been deleted since, so their failures remain evidence.
 	live.FailedPods = slices.Concat(o.children.Pods, c.FailedPods(o.job))
+	live.UnschedulableGang = o.children.UnschedulableGang
 	c.observeAttempt(o, js, live, observed)
 	if observed.Decision.Action == recovery.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {
-		return controller.ErrStale
+		return podinfo.Children{}, controller.ErrStale
 	}
-	return nil
+
+	return live, nil
 }
 
 // confirmPreviousAttemptStopped returns a Stale error unless the API server shows that the previous attempt can neither run

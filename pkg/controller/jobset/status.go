@@ -13,7 +13,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/pkg/controller/logsaver"
+	"github.com/trainjob/controller/pkg/controller/logs"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
@@ -39,63 +39,87 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 	observed.DeadlineFrom = c.DeadlineFrom
 	requeueAfter := c.observeAttempt(o, o.jobSet, o.children, &observed)
 	next := jobstatus.Next(o.job, observed, o.now)
-	c.logs.Observe(ctx, o.attempt(observed))
 
-	if wait := c.waitForPodCache(o, next, observed); wait > 0 {
-		return wait, nil
+	attempt := logs.Attempt{Job: o.job, JobSet: o.jobSet, Children: o.children, Decision: observed.Decision}
+	c.logs.Observe(attempt)
+	c.trackPodCache(o, jobstatus.PodCacheIsStale(o.job, next, observed))
+
+	timing, wait := c.whenToWrite(o, next, attempt)
+	if timing == writeNow && needsConfirmation(o.job, next, observed) {
+		live, err := c.confirmAttempt(ctx, o, &observed)
+		if err != nil {
+			return requeueAfter, err
+		}
+
+		// The live objects can show another root cause, whose log has not been read.
+		next = jobstatus.Next(o.job, observed, o.now)
+		attempt.Children = live
+		attempt.Decision = observed.Decision
+		timing, wait = c.whenToWrite(o, next, attempt)
 	}
 
-	if equality.Semantic.DeepEqual(&o.job.Status, next) {
+	switch timing {
+	case writeLater:
+		return controller.MinDelay(requeueAfter, wait), nil
+	case writeNothing:
 		if next.Reason == trainer.ReasonCreationFailed && reasonErr != nil {
 			c.Eventf(o.job, corev1.EventTypeWarning, next.Reason, "%s", reasonErr.Message) // Record an event on every retry.
 		}
-		c.forgetFailedPods(o)
-
-		return requeueAfter, nil
-	}
-
-	if wait, tooSoon := followsLastWrite(o, next); tooSoon {
-		return controller.MinDelay(requeueAfter, wait), nil
-	}
-
-	if needsConfirmation(o.job, next, observed) {
-		if wait := c.logs.Save(ctx, o.attempt(observed), o.now); wait > 0 {
-			return wait, nil
+	case writeNow:
+		c.logs.Save(attempt)
+		if err := c.writeStatus(ctx, o, next, observed); err != nil {
+			return requeueAfter, err // After a long backoff, statusRejected would be too old to postpone the progress deadline.
 		}
-		if err := c.confirmAttempt(ctx, o, &observed); err != nil {
-			return requeueAfter, err
-		}
-		// The live objects can show another root cause.
-		if wait := c.logs.Save(ctx, o.attempt(observed), o.now); wait > 0 {
-			return wait, nil
-		}
-
-		next = jobstatus.Next(o.job, observed, o.now)
 	}
 
-	if err := c.writeStatus(ctx, o, next, observed); err != nil {
-		return requeueAfter, err // After a long backoff, statusRejected would be too old to postpone the progress deadline.
-	}
 	c.forgetFailedPods(o)
 
 	return requeueAfter, nil
 }
 
-// attempt returns the input of the log saver.
-func (o *observation) attempt(observed jobstatus.Observed) logsaver.Attempt {
-	return logsaver.Attempt{Job: o.job, JobSet: o.jobSet, Children: o.children, Decision: observed.Decision}
-}
+// writeTiming specifies when to write a status.
+type writeTiming int
 
-// followsLastWrite reports whether it is too soon after the last status write for the next one, and when to try again.
-func followsLastWrite(o *observation, next *trainer.TrainJobStatus) (wait time.Duration, tooSoon bool) {
+const (
+	writeNow writeTiming = iota
+	writeLater
+	// writeNothing means that the TrainJob already has the status.
+	writeNothing
+)
+
+// whenToWrite decides whether to write a status now. With writeLater, it returns the delay, or zero if a watch event enqueues the
+// TrainJob. If nothing else delays a status that ends the attempt, it requests the attempt's logs.
+func (c *Controller) whenToWrite(o *observation, next *trainer.TrainJobStatus, attempt logs.Attempt) (writeTiming, time.Duration) {
+	if wait := o.state.podCacheDeadline.Sub(o.now); wait > 0 {
+		return writeLater, wait
+	}
+	if equality.Semantic.DeepEqual(&o.job.Status, next) {
+		return writeNothing, 0
+	}
 	if o.state.staleResourceVersion == o.job.ResourceVersion {
-		return 0, true // The cache does not reflect the last write yet. The watch event enqueues the TrainJob.
+		return writeLater, 0 // The cache does not reflect the last write yet.
+	}
+	if wait := o.state.lastWrite.Add(writeInterval(&o.job.Status, next)).Sub(o.now); wait > 0 {
+		return writeLater, min(wait, errorStatusUpdateInterval)
+	}
+	if wait := c.logs.ReadBeforeEnd(attempt, o.now); wait > 0 {
+		return writeLater, wait
 	}
 
-	earliest := o.state.lastWrite.Add(writeInterval(&o.job.Status, next))
-	wait = min(earliest.Sub(o.now), errorStatusUpdateInterval)
+	return writeNow, 0
+}
 
-	return wait, wait > 0
+// trackPodCache sets podCacheDeadline when the pod cache becomes stale, and clears it when the cache has caught up.
+func (c *Controller) trackPodCache(o *observation, isStale bool) {
+	if wasStale := !o.state.podCacheDeadline.IsZero(); isStale == wasStale {
+		return
+	}
+
+	o.state.podCacheDeadline = time.Time{}
+	if isStale {
+		o.state.podCacheDeadline = o.now.Add(podWatchTimeout)
+	}
+	c.state.Update(o.job, func(s *jobState) { s.podCacheDeadline = o.state.podCacheDeadline })
 }
 
 // errorToReport returns the error to report in the status of an unfinished TrainJob, or nil. transient is true if there is
@@ -143,23 +167,6 @@ func observeSpec(o *observation, reasonErr *trainjob.ReasonError) jobstatus.Obse
 		}
 	}
 	return observed
-}
-
-// waitForPodCache returns how much longer the status write waits for a stale pod cache, or zero.
-func (c *Controller) waitForPodCache(o *observation, next *trainer.TrainJobStatus, observed jobstatus.Observed) time.Duration {
-	deadline := o.state.podCacheDeadline
-	switch {
-	case !jobstatus.PodCacheIsStale(o.job, next, observed):
-		deadline = time.Time{}
-	case deadline.IsZero():
-		deadline = o.now.Add(podWatchTimeout)
-	}
-
-	if !deadline.Equal(o.state.podCacheDeadline) {
-		c.state.Update(o.job, func(s *jobState) { s.podCacheDeadline = deadline })
-	}
-
-	return max(deadline.Sub(o.now), 0)
 }
 
 // writeStatus writes the status and remembers the result for the next sync.

@@ -1,6 +1,7 @@
 package savedlogs
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,6 +22,9 @@ const (
 	keyFormat = "attempt-%d.log"
 )
 
+// ErrNotOwned means that another ConfigMap has the name.
+var ErrNotOwned = errors.New("does not belong to this TrainJob")
+
 // Name returns the name of a TrainJob's ConfigMap.
 func Name(trainJob string) string { return trainJob + "-attempt-logs" }
 
@@ -30,10 +34,8 @@ type Logs map[int32]string
 // Attempts returns the attempts that have a log, in ascending order.
 func (l Logs) Attempts() []int32 { return slices.Sorted(maps.Keys(l)) }
 
-// Add sets the log of the latest attempt, and removes the oldest logs beyond MaxLogs.
+// Add sets the log of an attempt, and removes the oldest logs beyond MaxLogs.
 func (l Logs) Add(attempt int32, log string) {
-	// Only an edit by a user can add a later attempt, and it must not displace this one.
-	maps.DeleteFunc(l, func(other int32, _ string) bool { return other > attempt })
 	l[attempt] = log
 
 	attempts := l.Attempts()
@@ -59,10 +61,10 @@ func Encode(job *trainer.TrainJob, logs Logs) *corev1.ConfigMap {
 	}
 }
 
-// Decode returns the logs in a ConfigMap, which are untrusted. It returns an error unless the TrainJob controls the ConfigMap.
+// Decode returns the logs in a ConfigMap, which are untrusted. It returns ErrNotOwned unless the TrainJob controls the ConfigMap.
 func Decode(job *trainer.TrainJob, cm *corev1.ConfigMap) (Logs, error) {
 	if trainjob.GetOwnership(job, cm) != trainjob.Owned {
-		return nil, fmt.Errorf("ConfigMap %q does not belong to this TrainJob: delete it, or use another TrainJob name", cm.Name)
+		return nil, fmt.Errorf("ConfigMap %q %w: delete it, or use another TrainJob name", cm.Name, ErrNotOwned)
 	}
 
 	logs := Logs{}

@@ -22,6 +22,9 @@ const (
 	maxSecretBytes = 4 << 10
 )
 
+// ErrUnavailable means that reading the log again cannot succeed.
+var ErrUnavailable = errors.New("the log is not available")
+
 // kubeletErrorRegexp matches the errors that the kubelet sends with status 200 if the container has been removed.
 var kubeletErrorRegexp = regexp.MustCompile(
 	`^(unable to retrieve container logs for|failed to try resolving symlinks in path|failed to open log file) .*$`)
@@ -61,7 +64,7 @@ func readEnd(log io.Reader, options *corev1.PodLogOptions, maxBytes int) (Tail, 
 		return Tail{}, fmt.Errorf("failed to read the log: %w", err)
 	}
 	if total == maxStreamBytes {
-		return Tail{}, fmt.Errorf("the last lines of the log exceed %d MiB", maxStreamBytes>>20)
+		return Tail{}, fmt.Errorf("%w: its last lines exceed %d MiB", ErrUnavailable, maxStreamBytes>>20)
 	}
 
 	text := string(end.bytes())
@@ -72,7 +75,7 @@ func readEnd(log io.Reader, options *corev1.PodLogOptions, maxBytes int) (Tail, 
 
 	text = sanitize(text)
 	if kubeletErrorRegexp.MatchString(text) {
-		return Tail{}, errors.New("the container has been removed")
+		return Tail{}, fmt.Errorf("%w: the container has been removed", ErrUnavailable)
 	}
 
 	if total > int64(end.size) || len(text) > maxBytes {

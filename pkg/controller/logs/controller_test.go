@@ -1,4 +1,4 @@
-package logsaver
+package logs
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -32,7 +33,7 @@ import (
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
 
-// deadNamespace is the namespace whose kubelets never respond.
+// deadNamespace is the prefix of the namespaces whose kubelets never respond.
 const deadNamespace = "dead"
 
 // logClient adds logs to a fake clientset, whose own cannot block or differ between pods.
@@ -62,8 +63,10 @@ func (c logCoreClient) Pods(namespace string) corev1client.PodInterface {
 
 func (c logPodClient) GetLogs(pod string, options *corev1.PodLogOptions) *rest.Request {
 	serve := func(r *http.Request) (*http.Response, error) {
-		c.f.reads.Add(1)
-		if c.namespace == deadNamespace {
+		if c.f.reads.Add(1) <= c.f.failedReads {
+			return &http.Response{StatusCode: http.StatusInternalServerError, Body: http.NoBody}, nil
+		}
+		if strings.HasPrefix(c.namespace, deadNamespace) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		}
@@ -78,12 +81,14 @@ func (c logPodClient) GetLogs(pod string, options *corev1.PodLogOptions) *rest.R
 
 type fixture struct {
 	*ct.Fixture
-	saver         *Saver
+	c             *Controller
 	job           *trainer.TrainJob
 	attempt       int32
 	earlierOutput string
 	readTime      time.Duration
 	reads         atomic.Int32
+	// failedReads is the number of reads that fail before one succeeds.
+	failedReads int32
 }
 
 func run(t *testing.T, name string, test func(*testing.T, *fixture)) {
@@ -91,7 +96,13 @@ func run(t *testing.T, name string, test func(*testing.T, *fixture)) {
 		f := &fixture{Fixture: base, job: builders.TrainJob("a"), attempt: 1}
 		f.Config.SaveLogs = true
 		f.Config.KubeClient = logClient{Interface: f.Kube, f: f}
-		f.saver = New(&f.Config, func(cache.ObjectName) {})
+		f.c = NewController(&f.Config, func(cache.ObjectName) {})
+		f.Set(f.job)
+
+		var wg sync.WaitGroup
+		wg.Go(func() { f.c.Run(t.Context()) })
+		t.Cleanup(wg.Wait)
+
 		test(t, f)
 	})
 }
@@ -126,20 +137,36 @@ func (f *fixture) fail(index int, opts ...builders.PodOption) Attempt {
 	}
 }
 
-// sync calls the Saver as the controller does, and returns the delay of the status write.
+// sync calls the Controller as the JobSet controller does, and returns the delay of the status write.
 func (f *fixture) sync(a Attempt) time.Duration {
 	defer synctest.Wait()
-	f.saver.Observe(f.T.Context(), a)
+	f.c.Observe(a)
 
-	return f.saver.Save(f.T.Context(), a, time.Now())
+	wait := f.c.ReadBeforeEnd(a, f.Clock.Now())
+	if wait == 0 {
+		f.c.Save(a)
+	}
+
+	return wait
 }
 
-// end ends the attempt, and returns the delay that remains when the background tasks have ended or are blocked.
+// end ends the attempt, and returns the delay that remains when the workers are idle or blocked.
 func (f *fixture) end(a Attempt) time.Duration {
 	a.Decision.Action = recovery.ActionRestart
-	f.sync(a)
+	if f.sync(a) == 0 {
+		return 0
+	}
 
 	return f.sync(a)
+}
+
+// wait advances both the work queue's clock and that of the timeouts.
+func (f *fixture) wait(d time.Duration) {
+	const step = 100 * time.Millisecond
+	for range d / step {
+		time.Sleep(step)
+		f.Step(step)
+	}
 }
 
 func (f *fixture) logs() savedlogs.Logs {
@@ -174,9 +201,9 @@ func TestSave(t *testing.T) {
 		a.Decision.Suspects = []*trainer.Failure{f.fail(1).Decision.LastFailure, f.fail(2).Decision.LastFailure}
 		ct.Expect(t, "delay", maxDelay, f.end(a))
 
-		time.Sleep(f.readTime)
+		f.wait(f.readTime)
 		ct.Expect(t, "delay after the reads", 0, f.end(a))
-		ct.Expect(t, "errors", 2, len(f.saver.Errors(f.job)))
+		ct.Expect(t, "errors", 2, len(f.c.Errors(f.job)))
 		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-0")
 	})
 
@@ -217,8 +244,75 @@ func TestSave(t *testing.T) {
 
 		f.attempt++
 		f.end(f.fail(1))
+		f.wait(time.Second)
 		ct.Expect(t, "data", nil, ct.Live(f.Fixture, foreign).Data)
 		f.ExpectEvents("Warning LogNotSaved")
+	})
+}
+
+func TestRetries(t *testing.T) {
+	run(t, "the first read fails", func(t *testing.T, f *fixture) {
+		f.failedReads = 1
+		a := f.fail(1)
+		ct.Expect(t, "delay", maxDelay, f.end(a))
+
+		f.wait(100 * time.Millisecond)
+		ct.Expect(t, "delay after the retry", 0, f.end(a))
+		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-1")
+		f.ExpectEvents()
+	})
+
+	run(t, "the API server is unreachable for eight seconds", func(t *testing.T, f *fixture) {
+		recovered := f.Clock.Now().Add(8 * time.Second)
+		f.Before("get pods", func() error {
+			if f.Clock.Now().Before(recovered) {
+				return errors.New("connection refused")
+			}
+			return nil
+		})
+
+		a := f.fail(1)
+		f.sync(a)
+		f.wait(15 * time.Second)
+		ct.Expect(t, "delay", 0, f.end(a))
+		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-1")
+	})
+
+	run(t, "every read fails", func(t *testing.T, f *fixture) {
+		f.failedReads = 1000
+		a := f.fail(1)
+		f.end(a)
+		f.wait(maxDelay)
+		ct.Expect(t, "delay", 0, f.end(a))
+
+		f.wait(time.Minute)
+		ct.Expect(t, "reads", maxRetries+1, f.reads.Load())
+		f.ExpectEvents("Warning LogNotSaved Cannot save the log of attempt 1")
+	})
+
+	run(t, "a slow log is saved after that of the next attempt", func(t *testing.T, f *fixture) {
+		f.failedReads = 1
+		first := f.fail(1)
+		first.Decision.Action = recovery.ActionRestart
+		f.c.Save(first)
+		synctest.Wait()
+
+		f.attempt = 2
+		f.job.Status.Restarts = 1
+		f.Set(f.job)
+		f.end(f.fail(2))
+		f.wait(time.Second)
+		ct.Expect(t, "attempts", []int32{1, 2}, f.logs().Attempts())
+	})
+
+	run(t, "the Job is not cached at first", func(t *testing.T, f *fixture) {
+		a := f.fail(1)
+		stale := a
+		stale.Children.Jobs = nil
+		f.sync(stale)
+
+		f.end(a)
+		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-1")
 	})
 }
 
@@ -251,7 +345,7 @@ func TestPrivateLogsAreNotRead(t *testing.T) {
 		run(t, name, func(t *testing.T, f *fixture) {
 			ct.Expect(t, "delay", 0, f.end(f.fail(1, change)))
 			ct.Expect(t, "reads", 0, f.reads.Load())
-			f.ExpectRequests("get pods")
+			ct.Expect(t, "logs", nil, f.logs())
 		})
 	}
 }
@@ -280,11 +374,22 @@ func TestLimits(t *testing.T) {
 		}
 	})
 
-	run(t, "kubelets that never respond delay only their own namespace, by two seconds", func(t *testing.T, f *fixture) {
+	run(t, "the logs of a finished TrainJob are dropped from memory", func(t *testing.T, f *fixture) {
+		a := f.fail(1)
+		f.end(a)
+
+		a.Decision = recovery.Decision{}
+		a.Job.Status.Conditions = []metav1.Condition{{Type: string(trainer.TrainJobFailed), Status: metav1.ConditionTrue}}
+		f.sync(a)
+		ct.Expect(t, "requests", 0, len(f.c.state.Get(f.job).requests))
+	})
+
+	run(t, "kubelets that never respond delay only their own namespaces, by two seconds", func(t *testing.T, f *fixture) {
 		var stuck Attempt
-		for i := range maxTasks + 1 {
+		for i := range workers + 1 {
 			f.job = builders.TrainJob(fmt.Sprint("stuck-", i))
-			f.job.Namespace = deadNamespace
+			f.job.Namespace = fmt.Sprint(deadNamespace, i%4)
+			f.Set(f.job)
 			stuck = f.fail(1)
 			ct.Expect(t, "delay", 2*time.Second, f.end(stuck))
 		}
@@ -293,10 +398,10 @@ func TestLimits(t *testing.T) {
 		ct.Expect(t, "delay in another namespace", 0, f.end(f.fail(1)))
 		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-1")
 
-		time.Sleep(2 * time.Second)
+		f.wait(2 * time.Second)
 		ct.Expect(t, "remaining delay", 0, f.end(stuck))
 
-		time.Sleep(taskTimeout)
-		ct.Expect(t, "running tasks", 0, f.saver.slots.Len())
+		f.wait(time.Minute)
+		ct.Expect(t, "reads", workers+2, f.reads.Load())
 	})
 }

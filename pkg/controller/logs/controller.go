@@ -1,0 +1,215 @@
+package logs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/metrics"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
+)
+
+const (
+	// maxDelay is how long the end of an attempt waits for its logs. Saving continues afterward.
+	maxDelay = 2 * time.Second
+	// maxEarlyReads limits the logs that are read while the root cause can still change.
+	maxEarlyReads = 3
+	// workers far exceeds workersPerNamespace, because an unresponsive kubelet blocks a worker for the whole timeout.
+	workers             = 128
+	workersPerNamespace = 8
+)
+
+// Attempt is the observed state of a TrainJob's current attempt.
+type Attempt struct {
+	Job *trainer.TrainJob
+	// JobSet is the JobSet that the TrainJob controls, or nil.
+	JobSet   *jobset.JobSet
+	Children podinfo.Children
+	Decision recovery.Decision
+}
+
+// Controller reads and saves logs. It is safe for concurrent use, except for calls with the same TrainJob.
+type Controller struct {
+	config   *controller.Config
+	queue    *controller.Queue
+	onChange func(cache.ObjectName)
+	state    controller.Store[jobState]
+}
+
+// jobState holds a TrainJob's requests. Workers only read it.
+type jobState struct {
+	// jobSet is the JobSet of the current attempt.
+	jobSet types.UID
+	// deadline is when the end of that attempt stops waiting. It is zero until the attempt ends.
+	deadline time.Time
+	requests []*request
+}
+
+// request is one log to read, and possibly to save.
+type request struct {
+	// key is the key in the work queue. Its name is the TrainJob's, followed by a slash and the source.
+	key    cache.ObjectName
+	source source
+	cause  *trainer.Failure
+	// owners holds the Jobs that can have created the pod.
+	owners []*podinfo.Job
+
+	// result is nil until the read has succeeded or failed for good.
+	result atomic.Pointer[result]
+	// shouldSave is set when the attempt ends, and saved when the write has succeeded or failed for good.
+	shouldSave atomic.Bool
+	saved      atomic.Bool
+}
+
+// NewController returns a controller that does nothing unless config.SaveLogs is true. It calls onChange with the key of a
+// TrainJob when one of its logs has been read or saved.
+func NewController(config *controller.Config, onChange func(cache.ObjectName)) *Controller {
+	c := &Controller{config: config, onChange: onChange}
+	c.queue = controller.NewQueue(metrics.QueueLogs, config, c.syncHandler)
+	c.queue.MaxWorkersPerNamespace = workersPerNamespace
+
+	return c
+}
+
+// Run starts the workers and blocks until ctx is done.
+func (c *Controller) Run(ctx context.Context) { c.queue.Run(ctx, workers) }
+
+// Observe requests the log of a new root cause, and drops the logs that are no longer needed. Call it first in every sync.
+func (c *Controller) Observe(a Attempt) {
+	state := c.state.Get(a.Job)
+	wantsLog := c.wantsLog(a)
+
+	// Once the attempt is ending, its logs stay even if a stale cache shows no cause.
+	isCurrent := a.JobSet != nil && a.JobSet.UID == state.jobSet
+	isRecorded := trainjob.IsFinished(a.Job) || trainjob.AttemptEnded(&a.Job.Status, a.JobSet)
+	isNeeded := wantsLog || !state.deadline.IsZero()
+	if !isCurrent || isRecorded || !isNeeded {
+		state = jobState{requests: slices.DeleteFunc(slices.Clone(state.requests), func(r *request) bool { return !r.isUnsaved() })}
+	}
+
+	if state.jobSet == "" && len(state.requests) == 0 {
+		c.Forget(cache.MetaObjectToName(a.Job))
+	} else {
+		c.state.Update(a.Job, func(stored *jobState) { *stored = state })
+	}
+	if !wantsLog {
+		return
+	}
+
+	cause := a.Decision.LastFailure
+	limit := maxEarlyReads
+	if cause.Reason == trainer.FailurePeerFailed {
+		limit = 1 // Leave the other reads for the real cause, which usually follows.
+	}
+	if cause.Pod != "" && len(state.requests) < limit {
+		c.request(a, cause)
+	}
+}
+
+// ReadBeforeEnd requests the logs of the root cause and the suspects, if the decision ends the attempt. It returns how much longer
+// the status write should wait for them, or zero.
+func (c *Controller) ReadBeforeEnd(a Attempt, now time.Time) time.Duration {
+	if !c.wantsLog(a) || !a.Decision.EndsWithFailure() {
+		return 0
+	}
+
+	var deadline time.Time
+	c.state.Update(a.Job, func(s *jobState) {
+		if s.deadline.IsZero() {
+			s.deadline = now.Add(maxDelay)
+		}
+		s.jobSet = a.JobSet.UID
+		deadline = s.deadline
+	})
+
+	var wait time.Duration
+	for _, failure := range append([]*trainer.Failure{a.Decision.LastFailure}, a.Decision.Suspects...) {
+		if r := c.request(a, failure); r != nil && r.result.Load() == nil {
+			wait = max(deadline.Sub(now), 0)
+		}
+	}
+
+	return wait
+}
+
+// Save saves the log of the root cause once it has been read, if the decision ends the attempt. The decision must be confirmed.
+func (c *Controller) Save(a Attempt) {
+	if !c.wantsLog(a) || !a.Decision.EndsWithFailure() {
+		return
+	}
+
+	if r := c.request(a, a.Decision.LastFailure); r != nil && !r.shouldSave.Swap(true) {
+		c.queue.Add(r.key)
+	}
+}
+
+// Errors returns the errors in the logs that have been read so far.
+func (c *Controller) Errors(job *trainer.TrainJob) []*recovery.LogError {
+	var found []*recovery.LogError
+	for _, r := range c.state.Get(job).requests {
+		if result := r.result.Load(); result != nil && result.logError != nil {
+			found = append(found, result.logError)
+		}
+	}
+
+	return found
+}
+
+// Forget drops the state of a TrainJob.
+func (c *Controller) Forget(key cache.ObjectName) { c.state.Delete(key) }
+
+// wantsLog reports whether the attempt has a root cause that a log can explain.
+func (c *Controller) wantsLog(a Attempt) bool {
+	cause := a.Decision.LastFailure
+	if !c.config.SaveLogs || cause == nil || !trainjob.IsSingleAttempt(a.JobSet) || trainjob.IsBeingDeleted(a.Job) {
+		return false
+	}
+
+	hasLog := !trainjob.IsDisruption(cause.Category) && cause.Category != trainer.CategoryUnschedulable
+
+	return hasLog && cause.Attempt == trainjob.JobSetAttempt(a.JobSet)
+}
+
+// request returns the request for the log of a failure, and enqueues it if it is new. It returns nil if none of the attempt's Jobs
+// can have created the pod, which may only mean that the Job is not cached yet.
+func (c *Controller) request(a Attempt, failure *trainer.Failure) *request {
+	src := findSource(a, failure)
+	key := cache.NewObjectName(a.Job.Namespace, fmt.Sprintf("%s/%s/%s/%d", a.Job.Name, src.pod, src.container, src.exitTime))
+	if r := c.state.Get(a.Job).find(key); r != nil {
+		return r
+	}
+
+	r := &request{key: key, source: src, cause: failure.DeepCopy(), owners: possibleOwners(src.pod, a.Children.Jobs)}
+	if len(r.owners) == 0 {
+		return nil
+	}
+
+	c.state.Update(a.Job, func(s *jobState) {
+		s.jobSet = a.JobSet.UID
+		s.requests = append(s.requests, r)
+	})
+	c.queue.Add(key)
+
+	return r
+}
+
+// find returns the request with the given key, or nil.
+func (s jobState) find(key cache.ObjectName) *request {
+	if i := slices.IndexFunc(s.requests, func(r *request) bool { return r.key == key }); i >= 0 {
+		return s.requests[i]
+	}
+
+	return nil
+}
+
+func (r *request) isUnsaved() bool { return r.shouldSave.Load() && !r.saved.Load() }

@@ -1,0 +1,80 @@
+package logs
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+// source identifies a log.
+type source struct {
+	// pod is "" if the attempt has no suitable pod.
+	pod string
+	// container is "" for the pod's main container.
+	container string
+	// exitTime distinguishes the runs of a container, in Unix seconds. It is zero if the failure is not an exit.
+	exitTime int64
+}
+
+// findSource returns the log of a possible root cause. If no single pod is at fault, as in some stalls, it selects the first
+// pod of the trainer job, which usually prints the progress.
+func findSource(a Attempt, cause *trainer.Failure) source {
+	src := source{pod: cause.Pod, container: cause.Container}
+	if cause.ExitCode != nil {
+		src.exitTime = cause.Time.Unix()
+	}
+
+	i := trainjob.TrainerIndex(a.JobSet)
+	if src.pod != "" || i < 0 {
+		return src
+	}
+
+	for _, pod := range a.Children.Pods {
+		isFirst := src.pod == "" || pod.Name < src.pod
+		if isFirst && pod.ReplicatedJob == a.JobSet.Spec.ReplicatedJobs[i].Name {
+			src.pod = pod.Name
+		}
+	}
+
+	return src
+}
+
+// possibleOwners returns the Jobs that give their pods a name like this one. A user who can only patch another pod could give it
+// the labels and the owner in order to obtain its log, but not the name.
+func possibleOwners(pod string, jobs []*podinfo.Job) []*podinfo.Job {
+	// The Job controller truncates a long name to fit the index and the random suffix.
+	const keptNameLength = 50
+
+	return slices.DeleteFunc(slices.Clone(jobs), func(job *podinfo.Job) bool {
+		prefix := job.Name + "-"
+		return !strings.HasPrefix(pod, prefix[:min(len(prefix), keptNameLength)])
+	})
+}
+
+func isControlledByOneOf(pod *corev1.Pod, jobs []*podinfo.Job) bool {
+	owner := metav1.GetControllerOfNoCopy(pod)
+
+	return owner != nil && slices.ContainsFunc(jobs, func(job *podinfo.Job) bool { return job.UID == owner.UID })
+}
+
+// publishesLog reports whether a container already shows the end of its log to users who cannot read logs.
+func publishesLog(pod *corev1.Pod, container string) bool {
+	return slices.ContainsFunc(slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers), func(c corev1.Container) bool {
+		return c.Name == container && c.TerminationMessagePolicy == corev1.TerminationMessageFallbackToLogsOnError
+	})
+}
+
+// runsAgain reports whether the kubelet has restarted a container.
+func runsAgain(pod *corev1.Pod, container string) bool {
+	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+
+	return slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool {
+		return s.Name == container && s.State.Running != nil && s.LastTerminationState.Terminated != nil
+	})
+}
