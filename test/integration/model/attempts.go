@@ -40,6 +40,8 @@ type attempt struct {
 	faults    []*podFault
 	// peerErrors maps the name of each healthy pod that has exited because another rank was gone to its index.
 	peerErrors map[string]int
+	// relisted is true if the controller has listed the pods after a fault. A list does not show the order of their changes.
+	relisted bool
 	// failing is true if the current Job has exceeded its own backoff limit.
 	failing bool
 	// failedByPolicyAt is when the current Job failed through its FailJob rule, or zero.

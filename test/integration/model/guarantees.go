@@ -105,8 +105,8 @@ func (c *checker) checkFailingProgram(a *attempt, after *trainer.TrainJob) {
 		return
 	}
 
-	// A suspension and a scale-down delete pods too.
-	unambiguous := len(codeErrors) == len(a.faults) && !h.everSuspended && !h.everScaled
+	// A failing Job, a suspension and a scale-down delete pods too, which can look like a disruption.
+	unambiguous := len(codeErrors) == len(a.faults) && !a.relisted && !h.everSuspended && !h.everScaled
 	if !a.counted {
 		h.excusedErrors++
 		if unambiguous || h.excusedErrors > maxExcused {

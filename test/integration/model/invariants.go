@@ -146,6 +146,10 @@ func (c *checker) onWatchEvent(resource string, eventType watch.EventType, befor
 	defer c.server.mu.Unlock()
 
 	switch {
+	case eventType == watch.Bookmark && resource == pods:
+		for _, a := range c.attempts {
+			a.relisted = len(a.faults) > 0
+		}
 	case eventType == watch.Bookmark:
 	case resource == pods:
 		if c.seenPods[o.GetUID()].IsZero() {
