@@ -76,8 +76,8 @@ func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observe
 		return podinfo.Children{}, err
 	}
 
-	// The cached pods may have been deleted since, so their failures remain evidence.
-	live.FailedPods = slices.Concat(o.children.Pods, c.FailedPods(o.job))
+	// The cached pods may have been deleted since, so their failures remain evidence. The retained ones are older.
+	live.FailedPods = slices.Concat(c.FailedPods(o.job), o.children.Pods)
 	live.UnschedulableGang = o.children.UnschedulableGang
 	c.observeAttempt(o, js, live, observed)
 	if observed.Decision.Action == recovery.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {

@@ -195,7 +195,7 @@ func (c *Controller) getChildren(ctx context.Context, job *trainer.TrainJob, js 
 	}
 
 	// A pod that is gone can still show that training was interrupted.
-	children.FailedPods = slices.Concat(cached.Pods, c.failedPods(job))
+	children.FailedPods = slices.Concat(c.failedPods(job), cached.Pods)
 
 	return children, nil
 }

@@ -401,3 +401,18 @@ func TestEvictionAfterRetriedCrash(t *testing.T) {
 		s.awaitNextAttempt(evicted)
 	})
 }
+
+// Only the controller's memory has the order of the deletion and the error when it confirms the end of the attempt.
+func TestDeletionAndPeerErrorBeforeFirstStatus(t *testing.T) {
+	settings := waitingJob
+	settings.statusOutage = true
+
+	runScript(t, settings, restartedOnce, func(s *script) {
+		s.startTrainJob(2)
+		peer := s.pod(0)
+		deleted := s.pod(1)
+		s.inject(deleted, podDeleted)
+		peer.raisePeerError(s.ctx)
+		s.exit(deleted, 143)
+	})
+}
