@@ -19,6 +19,8 @@ import (
 	"github.com/trainjob/controller/pkg/cli/stacks"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/workerhook"
 )
 
@@ -27,6 +29,8 @@ const (
 	maxConcurrentExecs = 256
 	// execTimeout is how long a pod can take in addition to the sampling.
 	execTimeout = 15 * time.Second
+	// hangCheckTimeout is how long the status command waits for the diagnosis of a hang.
+	hangCheckTimeout = 2 * time.Second
 	// minPrintedPercent hides the lines in which the workers spend little time.
 	minPrintedPercent = 5
 )
@@ -117,10 +121,7 @@ func (c *cluster) getPodsToSample(ctx context.Context, name string) ([]*corev1.P
 			c.namespace, name)
 	}
 
-	pods = slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
-		mounts := framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode).VolumeMounts
-		return !slices.ContainsFunc(mounts, func(mount corev1.VolumeMount) bool { return mount.MountPath == workerhook.MountPath })
-	})
+	pods = slices.DeleteFunc(pods, func(pod *corev1.Pod) bool { return !hasWorkerHook(pod) })
 	if len(pods) == 0 {
 		return nil, fmt.Errorf("TrainJob %s/%s does not use the worker hook: use a PyTorch runtime with mlPolicy.torch.workerHook: Enabled",
 			c.namespace, name)
@@ -140,7 +141,41 @@ func (o *stacksOptions) sample(ctx context.Context, c *cluster, pod *corev1.Pod)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %s", timeout))
 	defer cancel()
 
-	output, err := c.exec(ctx, pod.Name, []string{"python3", "-S", workerhook.Sampler, fmt.Sprint(o.duration.Seconds())})
+	return c.runSampler(ctx, pod, fmt.Sprint(o.duration.Seconds()))
+}
+
+// findHang asks one running pod for the worker hook's diagnosis of a hang. It returns "" if there is none, or if the pod takes
+// longer than hangCheckTimeout. The only error that it returns is a missing permission.
+func (c *cluster) findHang(ctx context.Context, objects *inspect.Objects) (string, error) {
+	pods := inspect.LatestPods(objects.Pods)
+	i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool {
+		return hasWorkerHook(pod) && pod.DeletionTimestamp == nil && getContainerStatus(pod, trainer.ContainerNode).State.Running != nil
+	})
+	if i < 0 || objects.Job.Status.State != trainer.TrainJobRunning {
+		return "", nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, hangCheckTimeout)
+	defer cancel()
+
+	// Take one sample, and do not wait for a worker that is itself the one that hangs.
+	workers, err := c.runSampler(ctx, pods[i], "0", "0.5")
+	if apierrors.IsForbidden(err) {
+		return "", err
+	}
+
+	return textutil.FirstLine(redact.Sanitize(stacks.NewReport(workers).Hang)), nil
+}
+
+func hasWorkerHook(pod *corev1.Pod) bool {
+	node := framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode)
+
+	return node != nil && slices.ContainsFunc(node.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == workerhook.MountPath })
+}
+
+// runSampler runs the worker hook's sampler in a pod, with the given arguments.
+func (c *cluster) runSampler(ctx context.Context, pod *corev1.Pod, args ...string) ([]stacks.Worker, error) {
+	output, err := c.exec(ctx, pod.Name, append([]string{"python3", "-S", workerhook.Sampler}, args...))
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,10 @@ func newStatusCommand(o *options) *cobra.Command {
 The output includes the state and its reason, progress, restarts and counted failures, the cause of
 each failed attempt and the command for its log, faulty nodes, elapsed and lost time,
 the deadlines and TTL, whether the runtime has changed since the snapshot, the pods of the current
-attempt, and the TrainJob's recent events.`,
+attempt, and the TrainJob's recent events.
+
+If the worker hook has diagnosed a hang, that comes first. The check requires permission to create
+pods/exec.`,
 		Example: `  # Show the status of the TrainJob bert
   kubectl trainjob status bert
 
@@ -40,6 +43,10 @@ attempt, and the TrainJob's recent events.`,
 			return err
 		}
 		status := inspect.NewStatus(objects, time.Now())
+		if status.Hang, err = c.findHang(ctx, objects); err != nil {
+			status.ReadErrors = append(status.ReadErrors, "the workers' state to check for a hang: permission to create pods/exec is required")
+		}
+
 		return p.printView(status, func(out io.Writer) error { return printStatus(out, status, time.Now()) }, name)
 	})
 
@@ -56,6 +63,8 @@ const maxFailureLines = 20
 // printFields prints the labeled lines at the top of the status.
 func printFields(w *writer, s *inspect.Status, now time.Time) {
 	w.printf("TrainJob %s/%s\n", s.Namespace, s.Name)
+	printField(w, "Hang", s.Hang)
+
 	state := string(s.State)
 	if s.Reason != "" && s.Reason != state {
 		state += " (" + s.Reason + ")"

@@ -41,6 +41,9 @@ type Status struct {
 	Restarts  int32        `json:"restarts"`
 	// BackoffLimit is the effective backoff limit, which may be inherited from the runtime.
 	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
+	// Hang is the worker hook's current diagnosis of a hang, if the caller has asked a pod for it.
+	Hang string `json:"hang,omitempty"`
+
 	// Recovery, BlockedBy, LastFailure, Stall and TimeSpent are copied from the TrainJob status. TimeSpent includes the
 	// time in the current state.
 	Recovery    trainer.RecoveryStatus `json:"recovery,omitzero"`

@@ -27,6 +27,11 @@
 // through different replicas. A pending report is flushed when the TrainJob finishes or the
 // server stops, and reports for a finished TrainJob are discarded.
 //
+// # Hangs
+//
+// The worker hook sends its diagnosis of a hang to the same URL. That is written to status.training.hangReport, at the same
+// interval, and does not count as progress.
+//
 // # Outages
 //
 // Each write also sets status.lastProgressTime, which resets the progress deadline. A

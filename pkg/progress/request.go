@@ -18,6 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -33,6 +34,18 @@ const (
 // updateRequest is the request body of a progress report. A successful response has the same format.
 type updateRequest struct {
 	TrainerStatus *trainer.TrainerStatus `json:"trainerStatus,omitempty"`
+	// Hang is set in a request from the worker hook, which is not a progress report.
+	Hang *hangRequest `json:"hang,omitempty"`
+}
+
+// hangRequest reports a diagnosis of a hang, renews it, or withdraws it.
+type hangRequest struct {
+	// Message is the diagnosis, or "" to withdraw it.
+	Message string `json:"message"`
+	// Since is when the hang began, in seconds since the Unix epoch.
+	Since int64 `json:"since"`
+	// Attempt is the attempt of the sender, or zero if it is unknown. A pod on a lost node can outlive its attempt.
+	Attempt int32 `json:"attempt"`
 }
 
 // decodeRequest reads and validates the report for the named TrainJob. It drops invalid and excess metrics
@@ -53,13 +66,14 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*update
 			// Metrics shadows the embedded field, so that a metric of the wrong type does not cause the report to be rejected.
 			Metrics json.RawMessage `json:"metrics"`
 		} `json:"trainerStatus"`
+		Hang *hangRequest `json:"hang"`
 	}
 
 	if err := utiljson.Unmarshal(body, &report); err != nil {
 		return nil, newStatusError(http.StatusUnprocessableEntity, metav1.StatusReasonInvalid, fmt.Sprintf("Invalid payload: %v", err))
 	}
-	if report.TrainerStatus == nil {
-		return &updateRequest{}, nil
+	if report.Hang != nil || report.TrainerStatus == nil {
+		return &updateRequest{Hang: report.Hang}, nil
 	}
 
 	status := report.TrainerStatus.TrainerStatus

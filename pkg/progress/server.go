@@ -180,9 +180,12 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request, namespace, name 
 	}
 
 	request, err := decodeRequest(w, r, name)
-	if err == nil && request.TrainerStatus != nil {
+	switch {
+	case err == nil && request.Hang != nil:
+		s.writer.addHang(job, *request.Hang)
+	case err == nil && request.TrainerStatus != nil:
 		s.writer.add(job, request.TrainerStatus)
-	} else if job.Status.LastProgressTime != nil {
+	case job.Status.LastProgressTime != nil:
 		s.writer.add(job, nil) // An empty or invalid report still indicates that training has not stalled.
 	}
 

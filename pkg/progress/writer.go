@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
@@ -64,8 +67,11 @@ type jobState struct {
 
 type report struct {
 	// status is nil if only the arrival time needs to be recorded.
-	status   *trainer.TrainerStatus
+	status *trainer.TrainerStatus
+	// received is the arrival time of the latest progress report. It is zero if only hang is set.
 	received time.Time
+	// hang is the latest request of the worker hook, or nil.
+	hang *hangRequest
 }
 
 func newWriter(cfg Config) (*writer, error) {
@@ -122,17 +128,9 @@ func (w *writer) add(job *trainer.TrainJob, status *trainer.TrainerStatus) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	key := cache.MetaObjectToName(job)
-	state := w.states[key]
-	if state == nil || state.uid != job.UID {
-		state = &jobState{uid: job.UID}
-		w.states[key] = state
-	}
-
-	next := &report{received: now.Truncate(time.Second)}
-	if state.pending != nil {
-		next.status = state.pending.status
-	}
+	state := w.stateOf(job)
+	next := ptr.Deref(state.pending, report{})
+	next.received = now.Truncate(time.Second)
 
 	isLatest := status != nil && !status.LastUpdatedTime.Time.Before(state.lastReport)
 	if isLatest && !isOutdated(status, job, now) {
@@ -144,9 +142,40 @@ func (w *writer) add(job *trainer.TrainJob, status *trainer.TrainerStatus) {
 		}
 	}
 
+	w.setPending(job, state, &next)
+}
+
+// addHang queues a request of the worker hook for writing.
+func (w *writer) addHang(job *trainer.TrainJob, hang hangRequest) {
+	if trainjob.IsFinished(job) || !trainjob.IsManaged(job) {
+		return
+	}
+	hang.Message = strings.Clone(textutil.FirstLine(redact.Sanitize(hang.Message)))
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	state := w.stateOf(job)
+	next := ptr.Deref(state.pending, report{})
+	next.hang = &hang
+	w.setPending(job, state, &next)
+}
+
+// stateOf returns the state of a TrainJob, which it creates if necessary. The caller must hold w.mu.
+func (w *writer) stateOf(job *trainer.TrainJob) *jobState {
+	key := cache.MetaObjectToName(job)
+	if state := w.states[key]; state == nil || state.uid != job.UID {
+		w.states[key] = &jobState{uid: job.UID}
+	}
+
+	return w.states[key]
+}
+
+// setPending replaces the report to write. The caller must hold w.mu.
+func (w *writer) setPending(job *trainer.TrainJob, state *jobState, next *report) {
 	// If a report is pending, the key is already queued, and adding it again would bypass the backoff.
 	if state.pending == nil || state.urgent {
-		w.queue.Add(key)
+		w.queue.Add(cache.MetaObjectToName(job))
 	}
 
 	state.pending = next
@@ -274,8 +303,12 @@ func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[strin
 	last := ptr.Deref(job.Status.LastProgressTime, metav1.Time{})
 	isWorthWriting := len(changes) > 0 || trainjob.ProgressDeadline(job) > 0
 	timeIsOutdated := last.After(now) || last.Time.Before(state.pending.received)
-	if isWorthWriting && timeIsOutdated {
+	if isWorthWriting && timeIsOutdated && !state.pending.received.IsZero() {
 		changes["lastProgressTime"] = metav1.NewTime(state.pending.received)
+	}
+
+	if hang := state.pending.hang; hang != nil && isFromCurrentAttempt(hang, job) {
+		changes["training"] = map[string]any{"hangReport": newHangReport(hang, job.Status.Training, now)}
 	}
 
 	if len(changes) == 0 {
@@ -293,6 +326,22 @@ func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[strin
 	}
 
 	return state, state.pending, changes
+}
+
+func isFromCurrentAttempt(hang *hangRequest, job *trainer.TrainJob) bool {
+	training := job.Status.Training
+
+	return training != nil && cmp.Or(hang.Attempt, training.Attempt) == training.Attempt
+}
+
+// newHangReport returns status.training.hangReport, which is nil if the request withdraws the diagnosis.
+func newHangReport(hang *hangRequest, training *trainer.TrainingStatus, now time.Time) *trainer.HangReport {
+	if hang.Message == "" {
+		return nil
+	}
+	since := min(max(hang.Since, training.ReadyTime.Unix()), now.Unix())
+
+	return &trainer.HangReport{Message: hang.Message, Since: metav1.Unix(since, 0), RenewTime: metav1.NewTime(now)}
 }
 
 // getLastUpdatedTime returns status.trainerStatus.lastUpdatedTime. It ignores a timestamp in the

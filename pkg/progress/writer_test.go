@@ -342,3 +342,58 @@ func TestAPIRequestsPerTrainJob(t *testing.T) {
 		}
 	}, all...)
 }
+
+func TestHangReport(t *testing.T) {
+	job := builders.TrainJob("a")
+	other := builders.TrainJob("b")
+	withFixture(t, func(t *testing.T, f *fixture) {
+		ready := time.Now()
+		for _, job := range []*trainer.TrainJob{job, other} {
+			f.updateJob(job, func(job *trainer.TrainJob) {
+				job.Spec.ProgressDeadlineSeconds = new(int32(600))
+				job.Status.LastProgressTime = new(metav1.NewTime(ready))
+				job.Status.Training = &trainer.TrainingStatus{Attempt: 2, ReadyTime: metav1.NewTime(ready)}
+			})
+		}
+		token := f.addJobPod(job, "a-0").token()
+		f.addJobPod(other, "b-0")
+
+		send := func(target *trainer.TrainJob, hang string) *trainer.HangReport {
+			t.Helper()
+			f.advance(time.Minute)
+			f.post(target, token, `{"hang": `+hang+`}`)
+			live, err := f.trainer.TrainerV1alpha1().TrainJobs(target.Namespace).Get(t.Context(), target.Name, metav1.GetOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if status := live.Status; status.TrainerStatus != nil || !status.LastProgressTime.Time.Equal(ready) {
+				t.Errorf("the request counted as progress: %+v", status)
+			}
+			return live.Status.Training.HangReport
+		}
+
+		if got := send(other, `{"message": "forged"}`); got != nil {
+			t.Errorf("got report %+v for another TrainJob", got)
+		}
+		if got := send(job, `{"message": "old", "attempt": 1}`); got != nil {
+			t.Errorf("got report %+v from an earlier attempt", got)
+		}
+
+		got := send(job, `{"message": "\u001b[2Jrank 3 has not joined\nsecond line", "attempt": 2, "since": -9999999999999}`)
+		if got == nil || strings.ContainsAny(got.Message, "\x1b\n") || !got.Since.Time.Equal(ready) || !got.RenewTime.Time.Equal(time.Now()) {
+			t.Errorf("got report %+v, want one line of text since %v", got, ready)
+		}
+		if got := send(job, `{"message": ""}`); got != nil {
+			t.Errorf("got report %+v after its withdrawal", got)
+		}
+
+		writes := len(f.recordedWrites())
+		for range 2000 {
+			f.post(job, token, `{"hang": {"message": "flood"}}`)
+		}
+		f.advance(time.Minute)
+		if added := len(f.recordedWrites()) - writes; added != 1 {
+			t.Errorf("a flood of reports caused %d writes, want 1", added)
+		}
+	}, job, other)
+}

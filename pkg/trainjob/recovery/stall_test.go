@@ -16,6 +16,12 @@ func lastReport(second int) option {
 	return func(w *world) { w.job.Status.LastProgressTime = new(timeAt(second)) }
 }
 
+func hangReport(renewed int) option {
+	return func(w *world) {
+		w.job.Status.Training.HangReport = &trainer.HangReport{Message: "rank 3 has not joined", Since: timeAt(100), RenewTime: timeAt(renewed)}
+	}
+}
+
 func pendingSince(second int) option {
 	return func(w *world) {
 		builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Time(second))(w.job)
@@ -70,6 +76,13 @@ func TestStall(t *testing.T) {
 		"one rank has succeeded":                {now: 185, opts: with(silent, pod("p0", exited(0, 100))), stall: "NoProgress since 100", want: hung},
 		"the TrainJob is suspended":             {now: 185, opts: with(silent, suspended)},
 		"a Job is failing":                      {now: 185, opts: with(silent, jobFailing(180))},
+
+		"the worker hook reports a hang": {
+			now: 999, opts: with(hangReport(990)), stall: "NoProgress since 100", requeue: 171, message: "Training is stalled: rank 3 has not joined",
+		},
+		"the report of a hang expires":            {now: 1170, opts: with(hangReport(990))},
+		"it does not postpone the deadline":       {now: 185, opts: with(silent, hangReport(180)), stall: "NoProgress since 100", want: hung},
+		"it does not outlast the pods' readiness": {now: 999, opts: with(pendingSince(999), hangReport(990)), requeue: 171},
 
 		"the pods are still starting":                    {now: 9999, opts: with(neverReady, unready)},
 		"the pods are ready again":                       {now: 9999, opts: with(pending)},

@@ -3,7 +3,8 @@
 Each worker has a thread that sleeps in accept(), and responds to a connection with one stack. The socket has an abstract
 name, which needs no writable directory and disappears with the process.
 
-The plugin runs this file as a script, with the number of seconds to sample. It prints a JSON list with one entry per worker.
+The plugin runs this file as a script, with the number of seconds to sample and, optionally, to wait for a response. It prints
+a JSON list with one entry per worker.
 """
 
 import collections
@@ -83,16 +84,17 @@ class Server:
 class Client(threading.Thread):
     """Samples one worker."""
 
-    def __init__(self, name, seconds):
+    def __init__(self, name, seconds, timeout=MIN_TIMEOUT_SECONDS):
         super().__init__()
         self.address = "\0" + name
         self.seconds = seconds
+        self.timeout = max(seconds, timeout)
         rank, self.pid = name.split("/")[-2:]
         self.result = {"rank": int(rank)}
 
     def request(self):
         with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(max(self.seconds, MIN_TIMEOUT_SECONDS))
+            connection.settimeout(self.timeout)
             connection.connect(self.address)
             return json.load(connection.makefile("rb"))
 
@@ -138,7 +140,7 @@ def find_sockets():
 
 
 def main():
-    clients = [Client(name, float(sys.argv[1])) for name in find_sockets()]
+    clients = [Client(name, *map(float, sys.argv[1:])) for name in find_sockets()]
     for client in clients:
         client.start()
     for client in clients:

@@ -21,6 +21,7 @@ import trainjob_torch
 from trainjob_diagnosis import Diagnosis, Report, diagnose, stuck_at
 from trainjob_errors import summarize_pending_error
 from trainjob_output import HANG, NOT_WATCHED, WATCHED, log, optional
+from trainjob_report import has_server, report_hangs
 from trainjob_stack import format_stack, is_communicating, locate, main_stack
 
 POLL_SECONDS = 1
@@ -80,6 +81,7 @@ class Watcher:
         self.paused = False  # True once the process has been idle for the diagnosis delay.
         self.waiting = None  # The operation that this process waits in during the pause.
         self.diagnosis = None
+        self.made_diagnosis = False  # True if this process opened the round of the diagnosis.
         self.pause_start = None  # When the latest pause began, in seconds since the Unix epoch.
         self.withdraw_time = None
 
@@ -216,9 +218,12 @@ class Watcher:
         self.withdraw_time = None
         self.output.withdraw()
 
-    def accept(self, diagnosis):
+    def accept(self, diagnosis, is_own):
         self.withdraw_time = None
+        self.made_diagnosis = is_own
         self.diagnosis = diagnosis
+        if is_own and has_server(self.env):
+            self.start_thread("the report of hangs", lambda: report_hangs(self))
         self.record(diagnosis, final=diagnosis.stop)
         if diagnosis.rank == self.rank:
             log(f"the other processes are waiting for rank {self.rank}, which is at:\n{format_stack(main_stack())}")
@@ -323,7 +328,7 @@ class Exchange:
         self.store.append(f"{current}/reports", json.dumps(report) + "\n")
         self.round_expiry = time.monotonic() + self.watcher.round_seconds + REPORT_SECONDS
 
-    def receive_diagnosis(self):
+    def receive_diagnosis(self, is_own=False):
         published = self.read(f"{self.round}/diagnosis")
         if not published:
             return
@@ -334,7 +339,7 @@ class Exchange:
         fields, shortest_idle = json.loads(published)
         diagnosis = Diagnosis(*fields)
         watcher.note_peer_progress(seconds_ago=shortest_idle)
-        watcher.accept(diagnosis)
+        watcher.accept(diagnosis, is_own)
         if diagnosis.stop:
             # The store ends with the first pod, so give the other workers time to read the diagnosis.
             time.sleep(POLL_SECONDS + 2 * watcher.store_poll_seconds)
@@ -365,7 +370,7 @@ class Exchange:
         self.store.delete_key(f"{name}/reports")
         pod = "" if diagnosis.pod_index is None else f" (in pod {diagnosis.pod_index})"
         log(f"after {watcher.idle_seconds:.0f}s in one collective: {message}{pod}")
-        self.receive_diagnosis()
+        self.receive_diagnosis(is_own=True)
 
     def collect_reports(self):
         """Returns the reports of the current round by rank, as soon as all have arrived or the round has ended."""
