@@ -82,7 +82,7 @@ func newPreflightInstaller(declared, node *corev1.Container) corev1.Container {
 		Image:                    declared.Image,
 		ImagePullPolicy:          declared.ImagePullPolicy,
 		Args:                     []string{"install", "--dest=" + dir},
-		Resources:                declared.Resources,
+		Resources:                framework.InstallerResources(node),
 		SecurityContext:          cmp.Or(declared.SecurityContext, node.SecurityContext),
 		TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
 		VolumeMounts:             []corev1.VolumeMount{{Name: preflightVolume, MountPath: dir}},

@@ -98,9 +98,10 @@ func buildFlux(in Input) (Output, field.ErrorList) {
 			ReplicatedJob: in.TrainerJob.Name,
 			Volumes:       volumes,
 			InitContainers: []corev1.Container{{
-				Name:    fluxInstaller,
-				Image:   fluxEnvOrDefault(in, fluxViewImage),
-				Command: []string{"/bin/bash", fluxConfigDir + "/init.sh"},
+				Name:      fluxInstaller,
+				Image:     fluxEnvOrDefault(in, fluxViewImage),
+				Command:   []string{"/bin/bash", fluxConfigDir + "/init.sh"},
+				Resources: InstallerResources(in.Node),
 				VolumeMounts: []corev1.VolumeMount{
 					{Name: fluxInstallVolume, MountPath: fluxInstallDir},
 					{Name: fluxConfigVolume, MountPath: fluxConfigDir, ReadOnly: true},

@@ -103,3 +103,22 @@ func CPUs(container, pod *corev1.ResourceRequirements) int64 {
 func nodeCPUs(in Input) int64 {
 	return CPUs(&in.Node.Resources, in.TrainerJob.Template.Spec.Template.Spec.Resources)
 }
+
+// InstallerResources returns the resources of an init container that the controller adds to a pod. They are the CPU, memory and
+// storage of the training container, so they satisfy the same quotas, and do not raise the pod's total.
+func InstallerResources(node *corev1.Container) corev1.ResourceRequirements {
+	withoutDevices := func(list corev1.ResourceList) corev1.ResourceList {
+		var kept corev1.ResourceList
+		for _, name := range []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage} {
+			if quantity, found := list[name]; found {
+				if kept == nil {
+					kept = corev1.ResourceList{}
+				}
+				kept[name] = quantity.DeepCopy()
+			}
+		}
+		return kept
+	}
+
+	return corev1.ResourceRequirements{Requests: withoutDevices(node.Resources.Requests), Limits: withoutDevices(node.Resources.Limits)}
+}
