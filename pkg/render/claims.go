@@ -106,8 +106,7 @@ func ClaimedGPUs(claim *resourcev1.ResourceClaimSpec, request string) int32 {
 			continue
 		}
 
-		isGPUClass := strings.Contains(exact.DeviceClassName, "gpu") || strings.HasPrefix(exact.DeviceClassName, "mig.")
-		if isGPUClass || strings.Contains(r.Name, "gpu") {
+		if framework.IsGPUClass(exact.DeviceClassName) || strings.Contains(r.Name, "gpu") {
 			gpus += min(max(exact.Count, 1), maxGPUsPerNode)
 		}
 	}

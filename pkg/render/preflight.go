@@ -162,7 +162,7 @@ func preflightEnv(job *trainer.TrainJob, node *corev1.Container, claimedGPUs int
 	for name, limit := range node.Resources.Limits {
 		if name == "nvidia.com/gpu" || name == "nvidia.com/gpu.shared" || strings.HasPrefix(string(name), "nvidia.com/mig-") {
 			gpus += limit.Value()
-		} else if IsExtendedResource(name) {
+		} else if IsDevice(name) {
 			otherDevices = true
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
 )
 
 // mergeResources merges resourcesPerNode or a patch into a container's resources. If the override sets only the
@@ -43,4 +44,9 @@ func RequestMustEqualLimit(name corev1.ResourceName) bool {
 // IsExtendedResource reports whether a resource name has a domain outside of kubernetes.io.
 func IsExtendedResource(name corev1.ResourceName) bool {
 	return strings.Contains(string(name), "/") && !strings.Contains(string(name), corev1.ResourceDefaultNamespacePrefix)
+}
+
+// IsDevice reports whether a resource is an extended resource, or the implicit resource of a DRA DeviceClass (KEP-5004).
+func IsDevice(name corev1.ResourceName) bool {
+	return IsExtendedResource(name) || strings.HasPrefix(string(name), resourcev1.ResourceDeviceClassPrefix)
 }

@@ -190,7 +190,7 @@ func (r *Review) warnAboutKueueResources(job *trainer.TrainJob, node *corev1.Con
 
 	omitted := resourceNames(&node.Resources).Difference(resourceNames(counted))
 	for _, name := range sets.List(omitted) {
-		if render.IsExtendedResource(name) {
+		if render.IsDevice(name) {
 			r.warn(trainerPath.Child("resourcesPerNode"), "omits the runtime's %s: the pods still request it, "+
 				"but Kueue does not count it toward quota unless it is specified here", name)
 		}

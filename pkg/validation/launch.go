@@ -248,7 +248,8 @@ func (r *Review) warnAboutDefaultProcessCount(policy *trainer.MLPolicy, node *co
 
 	switch framework.Name(policy) {
 	case "torch":
-		if uncounted != "" && inspectCommand(node).option("nproc-per-node") == "" {
+		torchrunCountsGPUs := framework.HasGPUs(&node.Resources)
+		if uncounted != "" && !torchrunCountsGPUs && inspectCommand(node).option("nproc-per-node") == "" {
 			r.warn(path, "defaults to the number of CPUs, because %s is not counted as a GPU; "+fix, uncounted)
 		}
 	case "mpi":

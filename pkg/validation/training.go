@@ -66,16 +66,16 @@ func lacksTrainingCode(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, 
 	return usesGeneralPurposeImage && node != nil && len(node.Command)+len(node.Args) == 0
 }
 
-// findUncountedAccelerator returns an extended resource that is probably an accelerator, if the container has no GPUs or
+// findUncountedAccelerator returns a device that is probably an accelerator, if the container has no GPUs that count and no
 // resource claims. Otherwise, it returns "".
 func findUncountedAccelerator(resources *corev1.ResourceRequirements) corev1.ResourceName {
-	if framework.HasGPUs(resources) {
+	if framework.GPUs(resources) > 0 || len(resources.Claims) > 0 {
 		return ""
 	}
 
 	for _, name := range sets.List(resourceNames(resources)) {
 		quantity := resources.Limits[name]
-		if render.IsExtendedResource(name) && !quantity.IsZero() && !networkDeviceRegexp.MatchString(string(name)) {
+		if render.IsDevice(name) && !quantity.IsZero() && !networkDeviceRegexp.MatchString(string(name)) {
 			return name
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
 )
 
 // GPUs returns the number of whole GPUs and GPU partitions in a container's resources. Fractional GPU
@@ -62,7 +63,16 @@ var (
 // intelGPUDomain is the domain of Intel's device plugin, which names GPUs after their driver.
 const intelGPUDomain = "gpu.intel.com"
 
+// IsGPUClass reports whether the devices of a DRA DeviceClass are GPUs or GPU partitions.
+func IsGPUClass(name string) bool {
+	return strings.Contains(name, "gpu") || strings.HasPrefix(name, "mig.")
+}
+
 func isGPU(name corev1.ResourceName) bool {
+	if class, found := strings.CutPrefix(string(name), resourcev1.ResourceDeviceClassPrefix); found {
+		return IsGPUClass(class)
+	}
+
 	domain, kind, found := strings.Cut(strings.ToLower(string(name)), "/")
 	if !found || domain == "" {
 		return false
