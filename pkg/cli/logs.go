@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
 // logOptions holds the flags of the logs command.
@@ -61,7 +63,8 @@ standard error. It exits when the TrainJob finishes, with code 0 only if it has 
 	}, l.run)
 
 	flags := cmd.Flags()
-	flags.StringVarP(&l.container, "container", "c", "", "Print the logs of this container. Defaults to the main container of each pod.")
+	flags.StringVarP(&l.container, "container", "c", "",
+		"Print the logs of this container. Defaults to each pod's main container, and any that has failed or delays it.")
 	flags.IntVar(&l.index, "index", -1, "Only print the logs of the pod with this index. Defaults to all pods.")
 	flags.BoolVar(&l.all, "all-pods", false, "If true, include the pods of all replicated jobs, such as initializers.")
 	flags.BoolVarP(&l.follow, "follow", "f", false, "If true, stream the logs until the TrainJob finishes, and exit with its result.")
@@ -106,13 +109,14 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 
 	indexes := inspect.GetIndexes(objects)
 	pods := l.selectPods(objects.Pods, indexes)
-	started := slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool { return !hasStarted(pod, l.containerOf(pod)) })
+	started := l.selectContainers(objects.Job, pods)
 
 	var result error
-	for _, pod := range started {
-		printer := &logPrinter{out: l.stdout, prefix: "[" + indexes.Label(pod) + "] "}
+	for _, container := range started {
+		pod := container.pod
+		printer := &logPrinter{out: l.stdout, prefix: l.prefixOf(container, indexes)}
 
-		err := c.printLog(ctx, pod.Name, l.podLogOptions(l.containerOf(pod)), printer)
+		err := c.printLog(ctx, pod.Name, l.podLogOptions(container.name), printer)
 		if apierrors.IsForbidden(err) || l.stdout.hasFailed() || ctx.Err() != nil {
 			return err
 		}
@@ -214,16 +218,49 @@ func isTrainingPod(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == trainer.ContainerNode })
 }
 
-// containerOf returns the container whose log is printed.
-func (l *logOptions) containerOf(pod *corev1.Pod) string {
-	switch {
-	case l.container != "":
-		return l.container
-	case isTrainingPod(pod):
-		return trainer.ContainerNode
+// podContainer identifies a log.
+type podContainer struct {
+	pod  *corev1.Pod
+	name string
+}
+
+// selectContainers returns the started containers whose logs are printed. Unless --container is set, those are each pod's main
+// container, and any other container that has failed or that the pod is waiting for.
+func (l *logOptions) selectContainers(job *trainer.TrainJob, pods []*corev1.Pod) []podContainer {
+	// While following, omit the init containers of a normal start.
+	showsWait := !l.follow || job.Status.BlockedBy != nil
+
+	var selected []podContainer
+	for _, pod := range pods {
+		main := l.mainContainerOf(pod)
+		if l.container == "" {
+			for _, name := range podinfo.BlockingContainers(pod, showsWait) {
+				if name != main {
+					selected = append(selected, podContainer{pod: pod, name: name})
+				}
+			}
+		}
+		if hasStarted(pod, main) {
+			selected = append(selected, podContainer{pod: pod, name: main})
+		}
 	}
 
-	return pod.Spec.Containers[0].Name
+	return selected
+}
+
+// mainContainerOf returns the container whose log is always printed.
+func (l *logOptions) mainContainerOf(pod *corev1.Pod) string {
+	return cmp.Or(l.container, podinfo.MainContainer(pod))
+}
+
+// prefixOf returns the prefix of each line of a log, such as "[0] " or "[0 check-net] ".
+func (l *logOptions) prefixOf(container podContainer, indexes inspect.Indexes) string {
+	label := textIf(!l.omitPrefix, indexes.Label(container.pod))
+	if container.name != l.mainContainerOf(container.pod) {
+		label = strings.TrimSpace(label + " " + container.name)
+	}
+
+	return textIf(label != "", "["+label+"] ")
 }
 
 func getContainerStatus(pod *corev1.Pod, container string) corev1.ContainerStatus {

@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
@@ -40,10 +39,15 @@ type follower struct {
 	job *trainer.TrainJob
 	// printed is the version whose state was printed last.
 	printed *trainer.TrainJob
-	streams map[string]*logStream // by pod name
+	streams map[streamKey]*logStream
 	running sync.WaitGroup
 	// abort stops following with an error that affects all streams.
 	abort context.CancelCauseFunc
+}
+
+type streamKey struct {
+	pod       string
+	container string
 }
 
 // logStream is the log of one container, across its restarts.
@@ -84,7 +88,7 @@ func (s *logStream) hasEnded() bool {
 }
 
 func (l *logOptions) newFollower(c *cluster, name string) *follower {
-	return &follower{logOptions: l, cluster: c, name: name, streams: map[string]*logStream{}}
+	return &follower{logOptions: l, cluster: c, name: name, streams: map[streamKey]*logStream{}}
 }
 
 // wait returns when the TrainJob has finished and its logs are printed.
@@ -182,15 +186,15 @@ func describeState(job *trainer.TrainJob) string {
 func (f *follower) startStreams(ctx context.Context, objects *inspect.Objects) error {
 	indexes := inspect.GetIndexes(objects)
 	pods := f.selectPods(objects.Pods, indexes)
-	for _, pod := range pods {
-		container := f.containerOf(pod)
-		if f.streams[pod.Name] != nil || !hasStarted(pod, container) {
+	for _, container := range f.selectContainers(f.job, pods) {
+		key := streamKey{pod: container.pod.Name, container: container.name}
+		if f.streams[key] != nil {
 			continue
 		}
 
-		ctx, stream := newLogStream(ctx, &logPrinter{out: f.stdout, prefix: textIf(!f.omitPrefix, "["+indexes.Label(pod)+"] ")})
-		f.streams[pod.Name] = stream
-		f.running.Go(func() { f.stream(ctx, stream, pod.Name, container) })
+		ctx, stream := newLogStream(ctx, &logPrinter{out: f.stdout, prefix: f.prefixOf(container, indexes)})
+		f.streams[key] = stream
+		f.running.Go(func() { f.stream(ctx, stream, key.pod, key.container) })
 	}
 
 	// By now, all containers exist.
@@ -203,26 +207,18 @@ func (f *follower) startStreams(ctx context.Context, objects *inspect.Objects) e
 
 // endStreams ends the streams whose containers do not start again.
 func (f *follower) endStreams(pods []corev1.Pod) {
-	active := sets.New[string]()
-	exited := sets.New[string]()
+	byName := make(map[string]*corev1.Pod, len(pods))
 	for i := range pods {
-		pod := &pods[i]
-		if hasExited(pod, f.containerOf(pod)) {
-			exited.Insert(pod.Name)
-		} else if !trainjob.IsFinished(f.job) {
-			active.Insert(pod.Name)
-		}
+		byName[pods[i].Name] = &pods[i]
 	}
 
-	for pod, stream := range f.streams {
-		if active.Has(pod) {
-			continue
-		}
-
-		stream.end()
-		if exited.Has(pod) {
+	for key, stream := range f.streams {
+		switch pod := byName[key.pod]; {
+		case pod != nil && hasExited(pod, key.container):
+			stream.end()
 			stream.markExited()
-		} else {
+		case pod == nil || trainjob.IsFinished(f.job):
+			stream.end()
 			stream.abandon()
 		}
 	}

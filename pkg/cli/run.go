@@ -320,7 +320,7 @@ func (o *runOptions) printFailedLog(ctx context.Context, f *follower) {
 		return
 	}
 
-	if stream := f.streams[failure.Pod]; stream != nil && stream.printer.hasPrinted() && failure.Container == trainer.ContainerNode {
+	if stream := f.streams[streamKey{pod: failure.Pod, container: failure.Container}]; stream != nil && stream.printer.hasPrinted() {
 		return
 	}
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -116,4 +117,33 @@ func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 	}
 
 	return container, exit
+}
+
+// BlockingContainers returns the names of the containers that have failed and, if includeRunning is true, of the init container
+// that the pod is waiting for. It omits a sidecar that the kubelet has stopped because the pod was finishing.
+func BlockingContainers(pod *corev1.Pod, includeRunning bool) []string {
+	var names []string
+	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		exit := s.State.Terminated
+		if s.State.Waiting != nil {
+			exit = s.LastTerminationState.Terminated
+		}
+
+		wasStopped := s.State.Terminated != nil && (isSidecar(pod, s.Name) || pod.DeletionTimestamp != nil)
+		failed := exit != nil && exit.ExitCode != 0 && exit.Reason != reasonStatusUnknown && !wasStopped
+		awaited := includeRunning && isInitializing(pod, &s)
+		if failed || awaited {
+			names = append(names, s.Name)
+		}
+	}
+
+	return names
+}
+
+// isInitializing reports whether a container is running, and keeps the pod's regular containers from starting.
+func isInitializing(pod *corev1.Pod, status *corev1.ContainerStatus) bool {
+	isInit := slices.ContainsFunc(pod.Status.InitContainerStatuses, func(s corev1.ContainerStatus) bool { return s.Name == status.Name })
+	hasStartedAsSidecar := isSidecar(pod, status.Name) && ptr.Deref(status.Started, true)
+
+	return isInit && pod.Status.Phase == corev1.PodPending && status.State.Running != nil && !hasStartedAsSidecar
 }
