@@ -145,5 +145,5 @@ func isInitializing(pod *corev1.Pod, status *corev1.ContainerStatus) bool {
 	isInit := slices.ContainsFunc(pod.Status.InitContainerStatuses, func(s corev1.ContainerStatus) bool { return s.Name == status.Name })
 	hasStartedAsSidecar := isSidecar(pod, status.Name) && ptr.Deref(status.Started, true)
 
-	return isInit && pod.Status.Phase == corev1.PodPending && status.State.Running != nil && !hasStartedAsSidecar
+	return isInit && pod.Status.Phase != corev1.PodRunning && status.State.Running != nil && !hasStartedAsSidecar
 }

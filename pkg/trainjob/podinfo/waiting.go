@@ -63,12 +63,11 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 	for i := range pod.Status.InitContainerStatuses {
 		status := &pod.Status.InitContainerStatuses[i]
 		terminated := status.State.Terminated
-		isInitializing := status.State.Running != nil && pod.Status.Phase != corev1.PodRunning
 
 		switch {
 		case hasStartError(status):
 			return getContainerWaitingState(status)
-		case isInitializing && !isSidecar(pod, status.Name):
+		case isInitializing(pod, status):
 			return &Waiting{
 				Reason:    trainer.ReasonInitContainerRunning,
 				Message:   fmt.Sprintf("init container %q (%d of %d) is running", status.Name, i+1, len(pod.Status.InitContainerStatuses)),
