@@ -65,7 +65,7 @@ func findBlocker(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Chil
 		return nil, 0
 	}
 
-	rejection := jobBlocker(children, current)
+	rejection := jobBlocker(children, current, lastPodCreations(children))
 	if rejection != nil && rejection.Reason != trainer.ReasonWaitingForLeaderPod {
 		return rejection, 0
 	}
@@ -120,6 +120,22 @@ func describeRejection(message string) (reason, hint string) {
 		"Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
 }
 
+// stillApplies reports whether an error explains a wait, given the times at which the step that it blocked has succeeded. An
+// Event remains for an hour, whatever happens next.
+func stillApplies(errorTime time.Time, successes ...time.Time) bool {
+	return !slices.ContainsFunc(successes, func(success time.Time) bool { return success.After(errorTime) })
+}
+
+// lastPodCreations returns when each Job last created one of the existing pods.
+func lastPodCreations(children podinfo.Children) map[podinfo.Member]time.Time {
+	last := map[podinfo.Member]time.Time{}
+	for _, pod := range children.Pods {
+		last[pod.Member] = trainjob.LatestTime(last[pod.Member], pod.CreationTimestamp.Time)
+	}
+
+	return last
+}
+
 // jobSetBlocker returns a blocker if the JobSet controller fails to create a Job, Service or PersistentVolumeClaim. The cause is only
 // available in an Event, which can expire, so the current blocker is retained until a Job is created.
 func jobSetBlocker(js *jobset.JobSet, children podinfo.Children, current *trainer.Blocker) *trainer.Blocker {
@@ -147,7 +163,7 @@ func jobSetBlocker(js *jobset.JobSet, children podinfo.Children, current *traine
 			Message: fmt.Sprintf("JobSet %q cannot create resources (%s): %s. %s", js.Name, event.Reason, firstError, hint),
 			Time:    metav1.NewTime(event.Time),
 		}
-	} else if wasBlocked && !current.Time.Before(&js.CreationTimestamp) {
+	} else if wasBlocked && stillApplies(current.Time.Time, js.CreationTimestamp.Time) {
 		blocker = current
 	}
 
@@ -155,9 +171,10 @@ func jobSetBlocker(js *jobset.JobSet, children podinfo.Children, current *traine
 		return nil
 	}
 
-	jobCreatedSince := slices.ContainsFunc(children.Jobs, func(job *podinfo.Job) bool { return job.CreationTimestamp.After(blocker.Time.Time) })
-	if jobCreatedSince {
-		return nil
+	for _, job := range children.Jobs {
+		if !stillApplies(blocker.Time.Time, job.CreationTimestamp.Time) {
+			return nil
+		}
 	}
 
 	return blocker
@@ -167,8 +184,8 @@ func jobSetBlocker(js *jobset.JobSet, children podinfo.Children, current *traine
 var quotedPodNameRegexp = regexp.MustCompile(`^(pods?|Pod) "[^"]+"`)
 
 // jobBlocker returns a blocker for the first Job that fails to create pods. The cause is only available in an Event,
-// which can expire, so the current blocker is retained while the Job has fewer pods than expected.
-func jobBlocker(children podinfo.Children, current *trainer.Blocker) *trainer.Blocker {
+// which can expire, so the current blocker is retained until the Job creates a pod.
+func jobBlocker(children podinfo.Children, current *trainer.Blocker, lastCreated map[podinfo.Member]time.Time) *trainer.Blocker {
 	var first *trainer.Blocker
 	for _, job := range children.Jobs {
 		isLater := first != nil && first.Name < job.Name
@@ -177,7 +194,7 @@ func jobBlocker(children podinfo.Children, current *trainer.Blocker) *trainer.Bl
 		}
 
 		wasBlocked := current != nil && current.Kind == trainer.BlockerKindJob && current.Name == job.Name
-		if event := children.Events[job.UID]; event != nil {
+		if event := children.Events[job.UID]; event != nil && stillApplies(event.Time, lastCreated[job.Member]) {
 			// Every retry uses a new pod name. Replace it to keep the message stable.
 			cause := quotedPodNameRegexp.ReplaceAllString(strings.TrimPrefix(event.Message, "Error creating: "), `$1 "`+job.Name+`-*"`)
 			reason, hint := describeRejection(cause)
@@ -187,7 +204,7 @@ func jobBlocker(children podinfo.Children, current *trainer.Blocker) *trainer.Bl
 				Name:    job.Name,
 				Message: fmt.Sprintf("Job %q cannot create pods: %s. %s", job.Name, cause, hint),
 			}
-		} else if wasBlocked && !current.Time.Before(&job.CreationTimestamp) {
+		} else if wasBlocked && stillApplies(current.Time.Time, job.CreationTimestamp.Time, lastCreated[job.Member]) {
 			first = current
 		}
 	}
@@ -207,7 +224,7 @@ func podBlocker(js *jobset.JobSet, children podinfo.Children, current *trainer.B
 
 		candidate := waitingPod{name: pod.Name, created: pod.CreationTimestamp.Time, Waiting: pod.Waiting}
 		switch event := children.Events[pod.UID]; {
-		case event != nil && pod.Preparing:
+		case event != nil && pod.Preparing && stillApplies(event.Time, pod.ScheduledTime):
 			candidate.Waiting = &podinfo.Waiting{Reason: event.Reason, Message: textutil.FirstLine(event.Message)}
 			candidate.fromEvent = true
 			problems = append(problems, candidate)

@@ -57,6 +57,11 @@ func TestBlocker(t *testing.T) {
 	recorded := func(kind, name string, second int) *trainer.Blocker {
 		return &trainer.Blocker{Kind: kind, Name: name, Message: "recorded", Time: metav1.NewTime(builders.Time(second))}
 	}
+	createdAt := func(second int) []*podinfo.Pod {
+		return []*podinfo.Pod{{Identity: podinfo.Identity{CreationTimestamp: metav1.NewTime(builders.Time(second))}}}
+	}
+	scheduledLater := podinfo.FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))
+	scheduledLater.ScheduledTime = builders.Time(11)
 	rejected, jobsMissingPods, stuckPods := events("quota\nb error\n", js.UID), []*podinfo.Job{child("j", 5, true)}, []*podinfo.Pod{stuck("p")}
 
 	for name, tc := range map[string]struct {
@@ -86,6 +91,20 @@ func TestBlocker(t *testing.T) {
 				Events: events(`Error creating: pods "j-0-x7k2p" is forbidden`, "i", "j", "k"),
 			},
 			want: `Job j: Job "j" cannot create pods: pods "j-*" is forbidden. Creation`,
+		},
+		"pod created after the error": {
+			children: podinfo.Children{Jobs: jobsMissingPods, Pods: createdAt(11), Events: events("exceeded quota", "j")},
+			current:  recorded(trainer.BlockerKindJob, "j", 10),
+		},
+		"pod created before the error": {
+			children: podinfo.Children{Jobs: jobsMissingPods, Pods: createdAt(10), Events: events("exceeded quota", "j")}, want: "Job j",
+		},
+		"pod scheduled after its error": {
+			children: podinfo.Children{
+				Pods:   []*podinfo.Pod{scheduledLater},
+				Events: events("claim not found", "p-uid"),
+			},
+			want: `Pod p: Pod "p" is not ready yet`,
 		},
 		"Job's Event expired": {
 			children: podinfo.Children{Jobs: jobsMissingPods},

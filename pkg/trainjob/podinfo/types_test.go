@@ -78,7 +78,7 @@ func TestFromJob(t *testing.T) {
 		"complete":  {`{status: {conditions: [{type: Complete, status: "True"}]}}`, Job{Finished: true, SuccessCriteriaMet: true}},
 		"failed":    {`{status: {conditions: [{type: Failed, status: "True"}]}}`, Job{Finished: true, Failed: true}},
 		"failing": {
-			`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{MissingPods: true, Failed: true},
+			`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{Failed: true},
 		},
 		"member of a PodGroup": {`{spec: {template: {spec: {schedulingGroup: {podGroupName: g}}}}, status: {active: 1}}`, Job{PodGroup: "g"}},
 		"owned": {
