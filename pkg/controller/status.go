@@ -163,7 +163,8 @@ func isNewBlocker(old, blocker *trainer.Blocker) bool {
 func (c *Config) recordTransition(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed jobstatus.Observed) {
 	old := &job.Status
 	switch {
-	case next.State == old.State:
+	case trainjob.SuspensionFailed(next): // The warning follows below.
+	case next.State == old.State && !trainjob.SuspensionFailed(old):
 	case next.State == trainer.TrainJobSuspended:
 		c.Eventf(job, corev1.EventTypeNormal, trainer.ReasonSuspended, "Suspended the TrainJob")
 	case next.State == trainer.TrainJobComplete:

@@ -56,6 +56,10 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 			t.State = StateStalled
 		}
 
+		if trainjob.SuspensionFailed(status) {
+			t.State = trainer.TrainJobRunning
+		}
+
 		// A stalled TrainJob can recover without changing state. Only timeSpent records when it recovered.
 		if spent := status.TimeSpent; spent != nil {
 			t.Time = maxTime(t.Time, spent.LastUpdateTime.Time)

@@ -18,7 +18,7 @@ func TimeSpent(status *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent
 	switch {
 	case status.GetStall() != nil:
 		spent.StalledSeconds += seconds
-	case status.State == trainer.TrainJobRunning:
+	case status.State == trainer.TrainJobRunning, SuspensionFailed(status):
 		spent.RunningSeconds += seconds
 	case status.State == trainer.TrainJobSuspended:
 		spent.SuspendedSeconds += seconds
@@ -30,6 +30,11 @@ func TimeSpent(status *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent
 	spent.LastUpdateTime.Time = time.Unix(spent.LastUpdateTime.Unix()+seconds, 0)
 
 	return spent
+}
+
+// SuspensionFailed reports whether a TrainJob is Suspended although its pods could not be stopped.
+func SuspensionFailed(status *trainer.TrainJobStatus) bool {
+	return status.State == trainer.TrainJobSuspended && status.Reason == trainer.ReasonSuspensionFailed
 }
 
 // IsRestarting reports whether a TrainJob is Pending because of a failure, rather than because it was created or resumed.

@@ -79,6 +79,8 @@ const (
 const (
 	// ReasonSuspended means that the TrainJob is Suspended because spec.suspend is true.
 	ReasonSuspended = "Suspended"
+	// ReasonSuspensionFailed means that spec.suspend is true, but that the pods could not be stopped.
+	ReasonSuspensionFailed = "SuspensionFailed"
 	// ReasonPodsReady means that the TrainJob is Running because its pods are ready.
 	ReasonPodsReady = "PodsReady"
 	// ReasonDeadlineExceeded means that the TrainJob failed because it exceeded activeDeadlineSeconds.

@@ -17,6 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
@@ -124,9 +125,13 @@ func (c *Controller) trackPodCache(o *observation, isStale bool) {
 
 // errorToReport returns the error to report in the status of an unfinished TrainJob, or nil. transient is true if there is
 // an error that is too recent to be reported.
-func errorToReport(o *observation, actionErr error) (reasonErr *trainjob.ReasonError, transient bool) {
+func errorToReport(o *observation, action action, actionErr error) (reasonErr *trainjob.ReasonError, transient bool) {
 	var err error
 	switch {
+	case actionErr != nil && action == actionSuspend:
+		// The state is Suspended at once, so the status must not hide this error even briefly.
+		message := "The pods could not be stopped, and the controller is retrying: " + textutil.TruncateMiddle(actionErr.Error())
+		return &trainjob.ReasonError{Reason: trainer.ReasonSuspensionFailed, Message: message}, false
 	case actionErr != nil:
 		err = actionErr
 	case o.conflict != nil:
@@ -193,9 +198,10 @@ func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
 		return 0 // Kueue does not release quota until no Jobs are active.
 	}
 
-	creationStillFails := current.Reason == trainer.ReasonCreationFailed && next.Reason == trainer.ReasonCreationFailed
+	quotesError := next.Reason == trainer.ReasonCreationFailed || next.Reason == trainer.ReasonSuspensionFailed
+	stillFails := quotesError && current.Reason == next.Reason
 	scalingErrorChanged := isScalingRejected(current) && isScalingRejected(next) && *current.Elastic != *next.Elastic
-	if creationStillFails || scalingErrorChanged {
+	if stillFails || scalingErrorChanged {
 		return errorStatusUpdateInterval
 	}
 

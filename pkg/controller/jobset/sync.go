@@ -112,7 +112,7 @@ func (c *Controller) syncUnfinished(ctx context.Context, o *observation) (time.D
 		return 0, actionErr
 	}
 
-	reasonErr, transient := errorToReport(o, actionErr)
+	reasonErr, transient := errorToReport(o, action, actionErr)
 	if transient && o.jobSet == nil {
 		return actionDelay, actionErr // There is nothing to report until the error's grace period expires.
 	}

@@ -240,6 +240,10 @@ func specificReason(observed Observed, next *trainer.TrainJobStatus) string {
 		if stall := next.GetStall(); stall != nil && observed.Error == nil {
 			return string(stall.Reason)
 		}
+	case trainer.TrainJobSuspended:
+		if suspensionFailed(observed) {
+			return observed.Error.Reason
+		}
 	default:
 	}
 
@@ -396,6 +400,8 @@ func describeWait(observed Observed, next *trainer.TrainJobStatus) string {
 // suspendedMessage returns the status message for a suspended TrainJob, including any error that would block it on resume.
 func suspendedMessage(job *trainer.TrainJob, observed Observed) string {
 	switch {
+	case suspensionFailed(observed):
+		return observed.Error.Message
 	case observed.Error != nil:
 		return fmt.Sprintf("The TrainJob is suspended, and will be Pending (%s) when resumed: %s", observed.Error.Reason, observed.Error.Message)
 	case observed.Pods.BlockedBy != nil:
@@ -404,6 +410,10 @@ func suspendedMessage(job *trainer.TrainJob, observed Observed) string {
 		return fmt.Sprintf("The TrainJob is suspended until Kueue admits it from queue %q", job.Labels[trainer.LabelKueueQueueName])
 	}
 	return "The TrainJob is suspended until spec.suspend is set to false"
+}
+
+func suspensionFailed(observed Observed) bool {
+	return observed.Error != nil && observed.Error.Reason == trainer.ReasonSuspensionFailed
 }
 
 // nextBlockedBy returns status.blockedBy. A failed TrainJob keeps its last value for troubleshooting.

@@ -325,3 +325,22 @@ func TestJobSetHelpers(t *testing.T) {
 		RestartMessage(&trainer.TrainJobStatus{}, failedJobSet("FailedJobs")))
 	expectEqual(t, "restart message without a JobSet", "", RestartMessage(&trainer.TrainJobStatus{}, nil))
 }
+
+func TestFailedSuspension(t *testing.T) {
+	job := newJob()
+	running := Observed{JobSet: makeJobSet(builders.ReadyStatus("train"))}
+	job.Status = *Next(job, running, builders.Time(0))
+
+	job.Spec.Suspend = new(true)
+	failing := running
+	failing.Error = &trainjob.ReasonError{Reason: trainer.ReasonSuspensionFailed, Message: "connection refused"}
+	job.Status = *Next(job, failing, builders.Time(10))
+	expectEqual(t, "state", "Suspended/SuspensionFailed", formatState(&job.Status))
+	expectEqual(t, "message", "connection refused", job.Status.Message)
+	expectEqual(t, "reason of the condition", trainer.ReasonSuspended, job.Status.Conditions[0].Reason)
+
+	job.Status = *Next(job, running, builders.Time(100))
+	expectEqual(t, "state", "Suspended/Suspended", formatState(&job.Status))
+	spent := trainjob.TimeSpent(&job.Status, builders.Time(105))
+	expectEqual(t, "running and suspended seconds", [2]int64{100, 5}, [2]int64{spent.RunningSeconds, spent.SuspendedSeconds})
+}

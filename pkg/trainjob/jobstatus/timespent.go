@@ -39,7 +39,7 @@ func nextTimeSpent(job *trainer.TrainJob, next *trainer.TrainJobStatus, now time
 	switch {
 	case stallBegins:
 		return trainjob.TimeSpent(current, next.GetStall().Since.Time) // A stall is reported some time after it begins.
-	case current.State != next.State, stallEnds, failsBeforeReady:
+	case current.State != next.State, trainjob.SuspensionFailed(current) != trainjob.SuspensionFailed(next), stallEnds, failsBeforeReady:
 		return trainjob.TimeSpent(current, now)
 	}
 

@@ -290,6 +290,9 @@ func StatusViolation(job *trainer.TrainJob) string {
 		if failed != nil && status.LastFailure != nil && status.LastFailure.Reason == reason {
 			reason = failed.Reason
 		}
+		if reason == trainer.ReasonSuspensionFailed {
+			reason = trainer.ReasonSuspended
+		}
 		want = append(want, fmt.Sprintf("%s=True/%s (%s)", status.State, reason, status.Message))
 	}
 	for _, c := range status.Conditions {
