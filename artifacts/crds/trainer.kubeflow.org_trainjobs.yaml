@@ -4632,6 +4632,29 @@ spec:
                     maximum: 2147483647
                     minimum: 1
                     type: integer
+                  hangReport:
+                    description: hangReport is the worker hook's diagnosis of a hang,
+                      as the progress server received it. It stops nothing.
+                    properties:
+                      message:
+                        description: message names the process that the others are
+                          waiting for, and its line of code.
+                        maxLength: 1024
+                        type: string
+                      renewTime:
+                        description: renewTime is when the progress server last received
+                          the report. The report expires three minutes later.
+                        format: date-time
+                        type: string
+                      since:
+                        description: since is when the processes began to wait.
+                        format: date-time
+                        type: string
+                    required:
+                    - message
+                    - renewTime
+                    - since
+                    type: object
                   readyTime:
                     description: readyTime is when the training pods first became
                       ready.
@@ -4640,7 +4663,8 @@ spec:
                   stall:
                     description: |-
                       stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
-                      or, if there is no progress deadline, once the pods have been unready for five minutes.
+                      or, if there is no progress deadline, once the pods have been unready for five minutes. It is also set while hangReport
+                      is current.
                     properties:
                       message:
                         description: message is a human-readable description of the

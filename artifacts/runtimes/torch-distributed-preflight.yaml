@@ -51,6 +51,8 @@ spec:
                 - name: preflight
                   image: preflight:v0.1.0
                   terminationMessagePolicy: FallbackToLogsOnError
+                  resources:
+                    requests: {cpu: 100m, memory: 64Mi}
                 containers:
                 - name: node
                   image: docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime

@@ -84,6 +84,8 @@ func TestCommandWarnings(t *testing.T) {
 		{command: `[torchrun, --nproc_per_node=1, a.py]`, limits: gpus, want: "--nproc-per-node=4"},
 		{command: `[torchrun, a.py]`, runtime: plain, nodes: 1, limits: gpus, want: "--nproc-per-node=4"},
 		{command: `[mpirun, a]`, runtime: mpi, limits: gaudi, want: "defaults to one process"},
+		{command: `[mpirun, a]`, runtime: mpi, limits: "example.com/gpu-h100: 8", want: "defaults to one process"},
+		{command: `[a]`, runtime: xgboost, limits: "deviceclass.resource.kubernetes.io/tpu.example.com: 8", want: "one worker per pod"},
 		{command: `[a]`, runtime: flux, limits: gpus, want: "each pod has 4 accelerators"},
 		{command: `[a]`, runtime: xgboost, limits: gaudi, want: "one worker per pod"},
 

@@ -236,6 +236,8 @@ func TestGPUsAndCPUs(t *testing.T) {
 		"GPU request and limit count once":     {req{Limits: list("nvidia.com/gpu", "4"), Requests: list("nvidia.com/gpu", "4")}, 4, 1},
 		"multiple vendors":                     {req{Limits: list("nvidia.com/gpu", "4", "amd.com/gpu", "2")}, 6, 1},
 		"GPUs named after their model":         {req{Limits: list("example.com/A100-GPU", "2", "nvidia.com/pgpu", "1")}, 3, 1},
+		"GPUs of a DeviceClass":                {req{Limits: list("deviceclass.resource.kubernetes.io/gpu.nvidia.com", "8")}, 8, 1},
+		"another DeviceClass":                  {req{Limits: list("deviceclass.resource.kubernetes.io/rdma.example.com", "8")}, 0, 1},
 		"shared GPUs":                          {req{Limits: list("nvidia.com/gpu.shared", "3")}, 3, 1},
 		"MIG partitions":                       {req{Limits: list("nvidia.com/mig-1g.5gb", "2", "nvidia.com/mig-3g.20gb", "1")}, 3, 1},
 		"fractional GPU resources are ignored": {req{Limits: list("nvidia.com/gpu", "1", "nvidia.com/gpumem", "8192", "nvidia.com/gpucores", "50")}, 1, 1},

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -130,4 +131,49 @@ func getErrorLogLines(t *testing.T, namespace string) []string {
 		}
 	}
 	return lines
+}
+
+func TestSuspensionWithUnreachableWebhook(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
+	job := env.NewTrainJob(t, namespace, "a")
+	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
+
+	address, err := harness.FreeAddress()
+	harness.Must(t, err)
+	configurations := env.Core.AdmissionregistrationV1().ValidatingWebhookConfigurations()
+	_, err = configurations.Create(t.Context(), &admissionv1.ValidatingWebhookConfiguration{
+		ObjectMeta: metav1.ObjectMeta{Name: namespace},
+		Webhooks: []admissionv1.ValidatingWebhook{{
+			Name:                    "unreachable.example.com",
+			AdmissionReviewVersions: []string{"v1"},
+			SideEffects:             new(admissionv1.SideEffectClassNone),
+			ClientConfig:            admissionv1.WebhookClientConfig{URL: new("https://" + address)},
+			NamespaceSelector:       &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: namespace}},
+			Rules: []admissionv1.RuleWithOperations{{
+				Operations: []admissionv1.OperationType{admissionv1.Update},
+				Rule:       admissionv1.Rule{APIGroups: []string{"jobset.x-k8s.io"}, APIVersions: []string{"*"}, Resources: []string{"jobsets"}},
+			}},
+		}},
+	}, metav1.CreateOptions{})
+	harness.Must(t, err)
+	harness.Eventually(t, harness.Timeout, func() string {
+		if _, err := env.TryKubectl(t.Context(), "-n", namespace, "label", "jobset", "a", "probe=1", "--dry-run=server"); err == nil {
+			return "the webhook is not active yet"
+		}
+		return ""
+	})
+
+	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
+	status := env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspensionFailed, harness.Timeout).Status
+	if t.Log(status.Message); !strings.Contains(status.Message, "unreachable.example.com") {
+		t.Error("the message does not quote the error")
+	}
+	env.WaitForEvent(t, namespace, "a", "Warning/"+trainer.ReasonSuspensionFailed)
+
+	harness.Must(t, configurations.Delete(t.Context(), namespace, metav1.DeleteOptions{}))
+	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, time.Minute+harness.Timeout)
+	env.WaitForJobSet(t, job, true)
+	env.WaitForEvent(t, namespace, "a", "Normal/"+trainer.ReasonSuspended)
 }

@@ -3853,12 +3853,6 @@ spec:
                       description: endTime is when the controller ended the attempt.
                       format: date-time
                       type: string
-                    excusedError:
-                      description: excusedError describes an exception or an out-of-memory
-                        kill that was not counted, because the root cause explains
-                        it.
-                      maxLength: 1024
-                      type: string
                     index:
                       description: index is the index of the training pod that caused
                         the failure, if there is one.
@@ -4024,11 +4018,6 @@ spec:
                 description: elastic holds the scaling bounds and status. It is set
                   only for an elastic TrainJob.
                 properties:
-                  lastScaleDownTime:
-                    description: lastScaleDownTime is when status.resources.numNodes
-                      last decreased.
-                    format: date-time
-                    type: string
                   maxNodes:
                     description: maxNodes is the maximum value of spec.trainer.numNodes.
                     format: int32
@@ -4130,8 +4119,7 @@ spec:
                     minimum: 1
                     type: integer
                   category:
-                    description: category classifies the failure. Error and Stall
-                      count toward backoffLimit.
+                    description: category classifies the failure.
                     enum:
                     - Disruption
                     - SuspectedDisruption
@@ -4152,11 +4140,6 @@ spec:
                     maximum: 2147483647
                     minimum: -2147483648
                     type: integer
-                  exitTime:
-                    description: exitTime is when the container exited, if that was
-                      later than the failure.
-                    format: date-time
-                    type: string
                   index:
                     description: index is the pod's index among the training pods,
                       or its position in the MPI hostfile. It is unset for other pods.
@@ -4336,30 +4319,6 @@ spec:
                   recovery holds the number of counted failures, the time of the next attempt and the excluded nodes. It is unset
                   until the TrainJob has recovered from a failure or has started to do so.
                 properties:
-                  avoidedNodes:
-                    description: |-
-                      avoidedNodes lists the last three Kubernetes nodes on which an attempt failed, oldest first. The TrainJob's pods
-                      prefer other nodes.
-                    items:
-                      description: AvoidedNode identifies a Kubernetes node that a
-                        TrainJob prefers not to use.
-                      properties:
-                        name:
-                          description: name is the name of the node.
-                          maxLength: 253
-                          type: string
-                        reason:
-                          description: reason is the CamelCase reason of the failure
-                            on the node, such as OOMKilled.
-                          maxLength: 128
-                          type: string
-                      required:
-                      - name
-                      - reason
-                      type: object
-                    maxItems: 3
-                    type: array
-                    x-kubernetes-list-type: atomic
                   countedFailures:
                     description: countedFailures is the number of failed attempts
                       that count toward backoffLimit.
@@ -4367,20 +4326,85 @@ spec:
                     maximum: 2147483647
                     minimum: 0
                     type: integer
-                  excludedNodes:
-                    description: excludedNodes lists the Kubernetes nodes that the
-                      TrainJob's pods cannot use because of a node fault, oldest first.
+                  excusedAttempts:
+                    description: |-
+                      excusedAttempts is the number of recent attempts that were not counted because of a deleted pod, a node fault or a
+                      suspected disruption. After 16, such attempts count toward backoffLimit.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  facts:
+                    description: facts holds what has happened to the pods of the
+                      current attempt.
+                    properties:
+                      attempt:
+                        description: attempt is the number of the attempt, starting
+                          at 1.
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 1
+                        type: integer
+                      deleted:
+                        description: deleted is true if a training pod was deleted
+                          before any training pod had failed by itself.
+                        type: boolean
+                      disrupted:
+                        description: disrupted is true if a pod was evicted or preempted,
+                          or if its node was shut down or lost.
+                        type: boolean
+                      doomed:
+                        description: doomed is true if the attempt cannot succeed,
+                          because a pod that it needs was stopped.
+                        type: boolean
+                      failed:
+                        description: failed is true if a training pod failed by itself.
+                        type: boolean
+                      jobSetUID:
+                        description: jobSetUID is the UID of the attempt's JobSet.
+                        maxLength: 253
+                        type: string
+                      ownError:
+                        description: ownError is true if a pod had an error that a
+                          missing peer cannot cause, such as an out-of-memory kill.
+                        type: boolean
+                      suspected:
+                        description: suspected is true if a training pod failed after
+                          waiting at least a minute for another one to start.
+                        type: boolean
+                    required:
+                    - attempt
+                    - jobSetUID
+                    type: object
+                  nextAttemptTime:
+                    description: nextAttemptTime is the earliest time at which the
+                      next attempt starts. It is set only between attempts.
+                    format: date-time
+                    type: string
+                  nodes:
+                    description: |-
+                      nodes lists the Kubernetes nodes on which attempts have failed, oldest first. The TrainJob's pods cannot use the excluded
+                      nodes, and prefer not to use the last three of the others.
                     items:
-                      description: ExcludedNode identifies a Kubernetes node that
-                        a TrainJob does not use.
+                      description: AvoidedNode identifies a Kubernetes node on which
+                        an attempt has failed.
                       properties:
+                        excluded:
+                          description: excluded is true if the TrainJob's pods cannot
+                            use the node.
+                          type: boolean
+                        faulty:
+                          description: faulty is true if the node has had a fault,
+                            such as a hardware error. Another fault excludes the node.
+                          type: boolean
                         name:
                           description: name is the name of the node.
                           maxLength: 253
                           type: string
                         reason:
-                          description: reason is the CamelCase reason of the node
-                            fault, such as UnexpectedAdmissionError.
+                          description: reason is the CamelCase reason of the node's
+                            latest fault or, if it had none, of the latest failure
+                            on it.
                           maxLength: 128
                           type: string
                       required:
@@ -4390,145 +4414,6 @@ spec:
                     maxItems: 64
                     type: array
                     x-kubernetes-list-type: atomic
-                  faultyNodes:
-                    description: faultyNodes lists the names of the Kubernetes nodes
-                      that have had one node fault. A second fault excludes the node.
-                    items:
-                      maxLength: 253
-                      type: string
-                    maxItems: 64
-                    type: array
-                    x-kubernetes-list-type: atomic
-                  nextAttemptTime:
-                    description: nextAttemptTime is the earliest time at which the
-                      next attempt starts. It is set only between attempts.
-                    format: date-time
-                    type: string
-                  nodeFaults:
-                    description: |-
-                      nodeFaults is the number of attempts that have failed with a node fault since an attempt last ran for ten minutes.
-                      After 16, node faults count toward backoffLimit.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 0
-                    type: integer
-                  otherFailures:
-                    description: |-
-                      otherFailures holds the failures of the current attempt, besides lastFailure, that can still affect how it ends.
-                      Their pods may no longer exist.
-                    items:
-                      description: Failure describes what caused an attempt to fail.
-                      properties:
-                        attempt:
-                          description: attempt is the number of the attempt in which
-                            the failure occurred, starting at 1.
-                          format: int32
-                          maximum: 2147483647
-                          minimum: 1
-                          type: integer
-                        category:
-                          description: category classifies the failure. Error and
-                            Stall count toward backoffLimit.
-                          enum:
-                          - Disruption
-                          - SuspectedDisruption
-                          - NodeFault
-                          - Preflight
-                          - Unschedulable
-                          - Stall
-                          - Error
-                          type: string
-                        container:
-                          description: container is the name of the container that
-                            exited.
-                          maxLength: 63
-                          type: string
-                        exitCode:
-                          description: exitCode is the container's exit code. It is
-                            unset if the container has not exited.
-                          format: int32
-                          maximum: 2147483647
-                          minimum: -2147483648
-                          type: integer
-                        exitTime:
-                          description: exitTime is when the container exited, if that
-                            was later than the failure.
-                          format: date-time
-                          type: string
-                        index:
-                          description: index is the pod's index among the training
-                            pods, or its position in the MPI hostfile. It is unset
-                            for other pods.
-                          format: int32
-                          maximum: 2147483647
-                          minimum: 0
-                          type: integer
-                        message:
-                          description: |-
-                            message is a human-readable description of the failure, such as the tail of the container's termination message.
-                            For a result of the worker hook, it is a summary line followed by the traceback.
-                          maxLength: 4096
-                          type: string
-                        multipleRanks:
-                          description: |-
-                            multipleRanks is true if other processes had the same error at the same line. rank, pod and node then only identify
-                            the source of the message.
-                          type: boolean
-                        node:
-                          description: node is the name of the Kubernetes node that
-                            the pod was scheduled to.
-                          maxLength: 253
-                          type: string
-                        pod:
-                          description: pod is the name of the pod, which may no longer
-                            exist. It is unset if the failure was not caused by a
-                            specific pod.
-                          maxLength: 253
-                          type: string
-                        rank:
-                          description: |-
-                            rank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
-                            can run several processes. It is set if the worker hook or the container's log identifies the process.
-                          format: int32
-                          maximum: 2147483647
-                          minimum: 0
-                          type: integer
-                        reason:
-                          description: |-
-                            reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
-                            OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
-                            only because it lost its connection to another rank. For a stall or a hang, it is the stall reason.
-                          maxLength: 128
-                          type: string
-                        replicatedJob:
-                          description: replicatedJob is the name of the pod's replicated
-                            job.
-                          maxLength: 253
-                          type: string
-                        stallStartTime:
-                          description: stallStartTime is when training stopped making
-                            progress, for a hang that the worker hook reported.
-                          format: date-time
-                          type: string
-                        time:
-                          description: time is when the failure occurred.
-                          format: date-time
-                          type: string
-                      required:
-                      - attempt
-                      - category
-                      - reason
-                      - time
-                      type: object
-                    maxItems: 8
-                    type: array
-                    x-kubernetes-list-type: atomic
-                  podReplacedTime:
-                    description: |-
-                      podReplacedTime is when a Job last replaced a failed pod with a pod that became ready, or because of a resume.
-                      Failures before this time are not considered the cause of later failures.
-                    format: date-time
-                    type: string
                   preflightRescheduled:
                     description: preflightRescheduled is true if a preflight check
                       has caused a restart since the training pods were last ready.
@@ -4537,14 +4422,6 @@ spec:
                     description: |-
                       shortAttempts is the number of attempts that have failed since an attempt last ran for ten minutes, excluding
                       disruptions after the first minute. It determines the backoff.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 0
-                    type: integer
-                  suspectedDisruptions:
-                    description: |-
-                      suspectedDisruptions is the number of attempts that have failed with a suspected disruption. After 16, they count
-                      toward backoffLimit.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -4755,6 +4632,29 @@ spec:
                     maximum: 2147483647
                     minimum: 1
                     type: integer
+                  hangReport:
+                    description: hangReport is the worker hook's diagnosis of a hang,
+                      as the progress server received it. It stops nothing.
+                    properties:
+                      message:
+                        description: message names the process that the others are
+                          waiting for, and its line of code.
+                        maxLength: 1024
+                        type: string
+                      renewTime:
+                        description: renewTime is when the progress server last received
+                          the report. The report expires three minutes later.
+                        format: date-time
+                        type: string
+                      since:
+                        description: since is when the processes began to wait.
+                        format: date-time
+                        type: string
+                    required:
+                    - message
+                    - renewTime
+                    - since
+                    type: object
                   readyTime:
                     description: readyTime is when the training pods first became
                       ready.
@@ -4763,7 +4663,8 @@ spec:
                   stall:
                     description: |-
                       stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
-                      or, if there is no progress deadline, once the pods have been unready for five minutes.
+                      or, if there is no progress deadline, once the pods have been unready for five minutes. It is also set while hangReport
+                      is current.
                     properties:
                       message:
                         description: message is a human-readable description of the

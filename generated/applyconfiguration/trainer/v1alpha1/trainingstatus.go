@@ -19,8 +19,11 @@ type TrainingStatusApplyConfiguration struct {
 	// readyTime is when the training pods first became ready.
 	ReadyTime *v1.Time `json:"readyTime,omitempty"`
 	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
-	// or, if there is no progress deadline, once the pods have been unready for five minutes.
+	// or, if there is no progress deadline, once the pods have been unready for five minutes. It is also set while hangReport
+	// is current.
 	Stall *StallApplyConfiguration `json:"stall,omitempty"`
+	// hangReport is the worker hook's diagnosis of a hang, as the progress server received it. It stops nothing.
+	HangReport *HangReportApplyConfiguration `json:"hangReport,omitempty"`
 }
 
 // TrainingStatusApplyConfiguration constructs a declarative configuration of the TrainingStatus type for use with
@@ -50,5 +53,13 @@ func (b *TrainingStatusApplyConfiguration) WithReadyTime(value v1.Time) *Trainin
 // If called multiple times, the Stall field is set to the value of the last call.
 func (b *TrainingStatusApplyConfiguration) WithStall(value *StallApplyConfiguration) *TrainingStatusApplyConfiguration {
 	b.Stall = value
+	return b
+}
+
+// WithHangReport sets the HangReport field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the HangReport field is set to the value of the last call.
+func (b *TrainingStatusApplyConfiguration) WithHangReport(value *HangReportApplyConfiguration) *TrainingStatusApplyConfiguration {
+	b.HangReport = value
 	return b
 }
