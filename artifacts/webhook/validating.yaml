@@ -20,11 +20,9 @@ webhooks:
     operations: [CREATE, UPDATE]
     resources: [trainjobs, trainjobs/scale]
     scope: Namespaced
-  # The API server evaluates these conditions, so an object that is being deleted and an update that
-  # does not change the spec are admitted even while the webhook is unavailable.
+  # The API server evaluates this condition, so an update that does not change the spec, such as the
+  # removal of a finalizer, is admitted even while the webhook is unavailable.
   matchConditions:
-  - name: not-being-deleted
-    expression: "!has(object.metadata.deletionTimestamp)"
   - name: spec-changed
     expression: "request.operation == 'CREATE' || !has(object.spec) || !has(oldObject.spec) || object.spec != oldObject.spec"
   admissionReviewVersions: [v1]
@@ -45,8 +43,6 @@ webhooks:
     resources: [trainingruntimes, clustertrainingruntimes]
     scope: "*"
   matchConditions:
-  - name: not-being-deleted
-    expression: "!has(object.metadata.deletionTimestamp)"
   - name: spec-changed
     expression: "request.operation == 'CREATE' || !has(object.spec) || !has(oldObject.spec) || object.spec != oldObject.spec"
   admissionReviewVersions: [v1]

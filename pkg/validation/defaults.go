@@ -15,10 +15,6 @@ import (
 // On update, it restores fields that clients drop or rewrite. old is nil on create. Defaulting is idempotent, because the API
 // server may call the webhook again.
 func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
-	if trainjob.IsBeingDeleted(job) {
-		return nil
-	}
-
 	var review Review
 	var oldPatches []trainer.RuntimePatch
 	if old != nil {

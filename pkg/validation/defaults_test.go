@@ -132,9 +132,6 @@ func TestDefaults(t *testing.T) {
 			want: queued + `, spec: {runtimePatches: [{manager: kueue.x-k8s.io/manager, time: ` + stamp + `}]}}`},
 		"Kueue's entry is not restored without the queue label": {
 			old: queued + `, ` + patches(patch("kueue.x-k8s.io/manager", "b", early)) + `}`, job: `spec: {}`, want: `spec: {}`},
-		"TrainJob being deleted is unchanged": {
-			old: `spec: {ttlSecondsAfterFinished: 5}`, job: `metadata: {deletionTimestamp: ` + early + `}`,
-			want: `metadata: {deletionTimestamp: ` + early + `}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var old *trainer.TrainJob

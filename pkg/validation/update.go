@@ -21,9 +21,6 @@ import (
 // caller passes the live runtime, or nil. Errors that already exist in the old TrainJob are ignored.
 func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtime) Review {
 	var review Review
-	if trainjob.IsBeingDeleted(job) {
-		return review
-	}
 	review.Errors = validateImmutableFields(old, job)
 	review.Errors = append(review.Errors, validateKueueScaling(old, job)...)
 	review.Errors = append(review.Errors, validateKueueLabelUpdate(old, job, snapshot)...)

@@ -40,14 +40,13 @@ func TestUpdateWithExistingErrors(t *testing.T) {
 		before, after string
 		both, change  builders.TrainJobOption
 	}{
-		"suspend":                {before: `spec: {suspend: false}`, after: `spec: {suspend: true}`},
-		"resume":                 {before: `spec: {suspend: true}`, after: `spec: {suspend: false}`},
-		"resume after running":   {before: `spec: {suspend: true}` + "\n" + startedStatus, after: `spec: {suspend: false}` + "\n" + startedStatus},
-		"suspend when unset":     {before: `spec: {suspend: null}`, after: `spec: {suspend: true}`},
-		"add a label":            {change: func(job *trainer.TrainJob) { job.Labels = map[string]string{"a": "b"} }},
-		"remove the finalizer":   {both: deleted, change: func(job *trainer.TrainJob) { job.Finalizers = []string{} }},
-		"change during deletion": {both: deleted, change: func(job *trainer.TrainJob) { job.Spec.RuntimePatches = nil }},
-		"update the status":      {change: finished},
+		"suspend":              {before: `spec: {suspend: false}`, after: `spec: {suspend: true}`},
+		"resume":               {before: `spec: {suspend: true}`, after: `spec: {suspend: false}`},
+		"resume after running": {before: `spec: {suspend: true}` + "\n" + startedStatus, after: `spec: {suspend: false}` + "\n" + startedStatus},
+		"suspend when unset":   {before: `spec: {suspend: null}`, after: `spec: {suspend: true}`},
+		"add a label":          {change: func(job *trainer.TrainJob) { job.Labels = map[string]string{"a": "b"} }},
+		"remove the finalizer": {both: deleted, change: func(job *trainer.TrainJob) { job.Finalizers = []string{} }},
+		"update the status":    {change: finished},
 		"patch after finishing": {both: finished, before: `spec: {suspend: true}`, after: `spec: {suspend: true}`,
 			change: func(job *trainer.TrainJob) { job.Spec.RuntimePatches[0].Manager = "other" }},
 		"old client drops TTL and deadline": {before: `spec: {ttlSecondsAfterFinished: 1, activeDeadlineSeconds: 1}`},

@@ -356,7 +356,6 @@ func TestUpdatesWithoutLiveReads(t *testing.T) {
 	*suspended.Spec.Suspend = true
 	deleted := job.DeepCopy()
 	deleted.DeletionTimestamp = &metav1.Time{Time: builders.Time(1)}
-	deleted.Spec.RuntimeRef.Name = "another"
 	for name, object := range map[string]*trainer.TrainJob{"suspend": suspended, "no change": job, "deleted": deleted} {
 		if response := f.review(t, PathValidateTrainJob, job, object); !response.Allowed {
 			t.Errorf("%s: expected the update to be allowed, got %+v", name, response.Result)
@@ -405,6 +404,26 @@ func TestUndecodableObjects(t *testing.T) {
 	}
 }
 
+func TestSpecChangeDuringDeletion(t *testing.T) {
+	f := clusterState{}.start(t)
+
+	job := builders.TrainJob("a")
+	job.DeletionTimestamp = &metav1.Time{Time: builders.Time(1)}
+	changedJob := job.DeepCopy()
+	changedJob.Spec.RuntimeRef.Name = "another"
+	if f.review(t, PathValidateTrainJob, job, changedJob).Allowed {
+		t.Error("expected the change of an immutable field to be denied")
+	}
+
+	torch := builders.TrainingRuntime("torch", builders.TorchSpec())
+	torch.DeletionTimestamp = job.DeletionTimestamp
+	changedRuntime := torch.DeepCopy()
+	changedRuntime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Name = "other"
+	if f.review(t, PathValidateRuntime, torch, changedRuntime).Allowed {
+		t.Error("expected the invalid runtime to be denied")
+	}
+}
+
 func TestMutate(t *testing.T) {
 	f := clusterState{}.start(t)
 	now := metav1.NewTime(builders.Time(60)).UTC().Format(time.RFC3339)
@@ -427,7 +446,7 @@ func TestMutate(t *testing.T) {
 			deleted := dropped.DeepCopy()
 			deleted.DeletionTimestamp = &metav1.Time{Time: builders.Time(1)}
 			return deleted
-		}(), "", 0},
+		}(), `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":60}]`, 1},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

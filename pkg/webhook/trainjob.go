@@ -77,7 +77,7 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 		// Labels are not subject to admission. Adding many must not protect a TrainJob from preemption.
 		return admissionv1.AdmissionResponse{}, nil
 	}
-	if err != nil || trainjob.IsBeingDeleted(job) {
+	if err != nil {
 		return admissionv1.AdmissionResponse{}, err
 	}
 

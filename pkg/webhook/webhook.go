@@ -83,7 +83,7 @@ func validateRuntime(_ context.Context, request *admissionv1.AdmissionRequest) (
 	}
 
 	runtime, err := decodeObject[trainer.TrainingRuntime](request.Object.Raw, "object", kind, request.Namespace)
-	if err != nil || !runtime.DeletionTimestamp.IsZero() {
+	if err != nil {
 		return admissionv1.AdmissionResponse{}, err
 	}
 

@@ -59,6 +59,40 @@ func TestWebhookUnavailable(t *testing.T) {
 	}
 }
 
+// Kubernetes 1.34 accepts the number as an integer, so only the webhook rejects it there.
+func TestSpecChangeDuringDeletion(t *testing.T) {
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, runtimeWithHeldPods())
+	env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.BackoffLimit(1))
+
+	objects := map[string]string{
+		"trainjob/a":                             `{"spec":{"backoffLimit":1.0000000001}}`,
+		"trainingruntime/" + harness.RuntimeName: `{"spec":{"runPolicy":{"backoffLimit":1.0000000001}}}`,
+	}
+	for object, patch := range objects {
+		env.Kubectl(t, "patch", object, "-n", namespace, "--type=merge", "-p", `{"metadata":{"finalizers":["example.com/hold"]}}`)
+		env.Kubectl(t, "delete", object, "-n", namespace, "--wait=false")
+
+		out, err := env.TryKubectl(t.Context(), "patch", object, "-n", namespace, "--type=merge", "-p", patch)
+		if err == nil || !strings.Contains(out, "backoffLimit") {
+			t.Errorf("%s: got error %v and output %s, want a rejection that names the field", object, err, out)
+		}
+	}
+
+	neighbor := env.Namespace(t)
+	env.NewRuntime(t, neighbor, builders.TorchSpec())
+	env.NewTrainJob(t, neighbor, "a")
+	env.WaitForState(t, neighbor, "a", trainer.TrainJobComplete, "", harness.Timeout)
+
+	stopWebhookServer(t)
+	for object := range objects {
+		env.Kubectl(t, "patch", object, "-n", namespace, "--type=merge", "-p", `{"metadata":{"finalizers":null}}`)
+		if out := env.Kubectl(t, "get", object, "-n", namespace, "--ignore-not-found"); out != "" {
+			t.Errorf("%s still exists: %s", object, out)
+		}
+	}
+}
+
 func TestNamespaceDeletionDuringOutage(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, runtimeWithHeldPods())

@@ -10,8 +10,6 @@ sideEffects: None
 failurePolicy: {{ .root.Values.webhook.failurePolicy }}
 timeoutSeconds: 5
 matchConditions:
-- name: not-being-deleted
-  expression: "!has(object.metadata.deletionTimestamp)"
 - name: spec-changed
   expression: "request.operation == 'CREATE' || !has(object.spec) || !has(oldObject.spec) || object.spec != oldObject.spec"
 {{- end -}}
