@@ -27,6 +27,7 @@ import (
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // cluster holds the API clients and the selected namespace.
@@ -57,15 +58,18 @@ func (o *options) connect() (*cluster, error) {
 	if c.namespace, _, err = o.config.ToRawKubeConfigLoader().Namespace(); err != nil {
 		return nil, err
 	}
-	if c.trainer, err = trainerclient.NewForConfig(config); err != nil {
-		return nil, err
-	}
 	if c.core, err = kubernetes.NewForConfig(config); err != nil {
 		return nil, err
 	}
 	if c.dynamic, err = dynamic.NewForConfig(config); err != nil {
 		return nil, err
 	}
+
+	restClient, err := undecodable.NewRESTClient(config)
+	if err != nil {
+		return nil, err
+	}
+	c.trainer = trainerclient.New(restClient)
 
 	return c, nil
 }

@@ -104,8 +104,13 @@ func (m *manifests) add(source string, document []byte) error {
 	}
 
 	object, _, err := strictDecoder.Decode(document, nil, nil)
-	if err != nil && !runtime.IsNotRegisteredError(err) {
+	if runtime.IsStrictDecodingError(err) {
 		return withReplacementHints(err)
+	}
+	if err != nil && !runtime.IsNotRegisteredError(err) {
+		var named metav1.PartialObjectMetadata
+		_ = yaml.Unmarshal(document, &named) // If the metadata is malformed too, the error has no name.
+		return fmt.Errorf("%s cannot be decoded: %w", objectID{kind: typeMeta.Kind, namespace: named.Namespace, name: named.Name}, err)
 	}
 
 	id := objectID{kind: typeMeta.Kind}

@@ -22,6 +22,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // listWatcher is a client for a resource whose list type is L.
@@ -193,7 +194,7 @@ func get[T any, L runtime.Object](ctx context.Context, c *cluster, resource stri
 		if err != nil {
 			return nil, err
 		}
-		return object, nil
+		return rejectUndecodable(object)
 	}
 
 	byName := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector("metadata.name", name).String()}
@@ -205,5 +206,13 @@ func get[T any, L runtime.Object](ctx context.Context, c *cluster, resource stri
 		return nil, apierrors.NewNotFound(schema.GroupResource{Resource: resource}, name)
 	}
 
-	return &items[0], nil
+	return rejectUndecodable(&items[0])
+}
+
+// rejectUndecodable returns an error instead of the placeholder for an object that cannot be decoded.
+func rejectUndecodable[T any](object *T) (*T, error) {
+	if err := undecodable.Err(any(object).(metav1.Object)); err != nil {
+		return nil, fmt.Errorf("%w: fix the value with kubectl edit, or delete the object", err)
+	}
+	return object, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/textutil"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // maxEventMessageBytes is the maximum length of an Event message, in bytes.
@@ -52,7 +53,7 @@ func (c *Config) Eventf(job *trainer.TrainJob, eventType, reason, format string,
 }
 
 // ConfirmTrainJob verifies with a live read that a cached TrainJob is up to date. Call it before an irreversible write. It
-// returns ErrStale if the TrainJob has been deleted, recreated, modified or restarted, or has finished.
+// returns ErrStale if the TrainJob has been deleted, recreated, modified or restarted, has finished, or cannot be decoded.
 func (c *Config) ConfirmTrainJob(ctx context.Context, cached *trainer.TrainJob) error {
 	live, err := c.TrainerClient.TrainerV1alpha1().TrainJobs(cached.Namespace).Get(ctx, cached.Name, metav1.GetOptions{})
 	if err != nil {
@@ -60,7 +61,7 @@ func (c *Config) ConfirmTrainJob(ctx context.Context, cached *trainer.TrainJob) 
 	}
 
 	changed := live.UID != cached.UID || live.Generation != cached.Generation || live.Status.Restarts != cached.Status.Restarts
-	if changed || trainjob.IsBeingDeleted(live) || trainjob.IsFinished(live) {
+	if changed || undecodable.Err(live) != nil || trainjob.IsBeingDeleted(live) || trainjob.IsFinished(live) {
 		return ErrStale
 	}
 

@@ -40,6 +40,7 @@ const (
 	EventStallCleared            = "StallCleared"
 	EventStalled                 = "Stalled"
 	EventTTLExpired              = "TTLExpired"
+	EventUndecodable             = "Undecodable"
 	EventWorkerHookInvalid       = "WorkerHookInvalid"
 )
 

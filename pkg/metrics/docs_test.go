@@ -103,7 +103,7 @@ var sections = []struct {
 }{
 	{
 		heading:  "TrainJobs and the controller",
-		text:     "These metrics have the prefix `trainjob_controller_`. No label contains the name of a TrainJob.",
+		text:     "These metrics have the prefix `trainjob_controller_`. Only `undecodable_objects` has the names of TrainJobs.",
 		includes: hasAnyPrefix("trainjob_controller_"),
 	},
 	{
@@ -172,6 +172,14 @@ var labelDocs = []struct {
 		label: "runtime",
 		text: "The name of the ClusterTrainingRuntime, for the first 100 in alphabetical order. Otherwise `(namespaced)` for any TrainingRuntime, " +
 			"`(missing)` for a ClusterTrainingRuntime that does not exist, or `(other)`.",
+	},
+	{
+		label: "kind",
+		text:  "`TrainJob`, `TrainingRuntime` or `ClusterTrainingRuntime`.",
+	},
+	{
+		label: "name",
+		text:  "For undecodable objects: the object's name, for the first 100 of each kind in alphabetical order. Otherwise `(other)`.",
 	},
 	{
 		label: "framework",

@@ -127,6 +127,7 @@ func TestRegisteredMetrics(t *testing.T) {
 		"trainjob_controller_progress_deadline_exceeded_total":    {"reason": append(toStrings(stallReasons), labelValueOther)},
 		"trainjob_controller_restarts_total":                      {"cause": append(toStrings(failureCategories), labelValueOther)},
 		"trainjob_controller_node_faults_total":                   {"node": {"gpu-7"}},
+		"trainjob_controller_undecodable_objects":                 {"kind": nil, "trainjob_namespace": nil, "name": {nameOther}},
 		"trainjob_controller_progress_probe_success":              {},
 		"trainjob_controller_build_info": {
 			"version": nil, "git_commit": nil, "build_date": nil, "go_version": nil, "platform": nil,

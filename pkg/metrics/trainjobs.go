@@ -2,10 +2,13 @@ package metrics
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/component-base/metrics"
 	"k8s.io/utils/clock"
@@ -14,6 +17,7 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // maxRuntimes is the maximum number of ClusterTrainingRuntime names used as label values. Names are selected in alphabetical order.
@@ -22,11 +26,15 @@ const maxRuntimes = 100
 // maxReasons is the maximum number of preflight reasons, and of other reasons, that are used as label values.
 const maxReasons = 100
 
+// maxUndecodableNames is the maximum number of undecodable objects of each kind whose names are used as label values.
+const maxUndecodableNames = 100
+
 // Placeholder label values. Values in parentheses cannot collide with object names.
 const (
 	runtimeNamespaced = "(namespaced)" // any TrainingRuntime, because the names are user-controlled
 	runtimeMissing    = "(missing)"    // a ClusterTrainingRuntime that does not exist
 	runtimeOther      = "(other)"      // an external runtime, or a runtime over the maxRuntimes limit
+	nameOther         = "(other)"      // the undecodable objects over the maxUndecodableNames limit
 	stateUnknown      = "Unknown"
 	frameworkNone     = "none"
 	frameworkUnknown  = "unknown"
@@ -67,6 +75,7 @@ type trainJobCollector struct {
 	overdue       *metrics.Desc
 	stalled       *metrics.Desc
 	timeSpent     *metrics.Desc
+	undecodable   *metrics.Desc
 
 	mu sync.Mutex
 	// reasons and preflightReasons hold the values that the reason label has had. They are separate, because a tenant's
@@ -95,6 +104,9 @@ func NewTrainJobCollector(source TrainJobSource) metrics.StableCollector {
 		timeSpent: desc("trainjobs_time_spent_seconds",
 			"Time in seconds that the existing TrainJobs have spent in each state, by namespace. Reported only by the leader.",
 			labelNamespace, "state"),
+		undecodable: desc("undecodable_objects",
+			"Number of TrainJobs and runtimes that cannot be decoded, by kind, namespace and name. Reported only by the leader.",
+			"kind", labelNamespace, "name"),
 		timers: desc("active_timers",
 			"Number of TrainJobs with an active timer, by timer type. Always 0 on a standby replica.", labelTimer),
 		overdue: desc("timer_max_overdue_seconds",
@@ -104,7 +116,7 @@ func NewTrainJobCollector(source TrainJobSource) metrics.StableCollector {
 
 // DescribeWithStability implements metrics.StableCollector.
 func (c *trainJobCollector) DescribeWithStability(ch chan<- *metrics.Desc) {
-	for _, desc := range []*metrics.Desc{c.total, c.byReason, c.oldestPending, c.timers, c.overdue, c.stalled, c.timeSpent} {
+	for _, desc := range []*metrics.Desc{c.total, c.byReason, c.oldestPending, c.timers, c.overdue, c.stalled, c.timeSpent, c.undecodable} {
 		ch <- desc
 	}
 }
@@ -129,6 +141,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 	isLeader := c.IsLeader()
 	if isLeader {
 		jobs, _ = c.TrainJobs.List(labels.Everything()) // Listing from an in-memory store cannot fail.
+		c.collectUndecodable(ch, jobs)
 	}
 
 	now := c.Clock.Now()
@@ -140,7 +153,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 	namespaces := map[string]trainer.TimeSpent{}
 
 	for _, job := range jobs {
-		if !trainjob.IsManaged(job) {
+		if undecodable.Err(job) != nil || !trainjob.IsManaged(job) {
 			continue
 		}
 
@@ -215,6 +228,38 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		gauge(c.timers, float64(timers[timer].count), string(timer))
 		gauge(c.overdue, timers[timer].longest.Seconds(), string(timer))
 	}
+}
+
+// collectUndecodable reports the TrainJobs and runtimes that cannot be decoded.
+func (c *trainJobCollector) collectUndecodable(ch chan<- metrics.Metric, jobs []*trainer.TrainJob) {
+	runtimes, _ := c.TrainingRuntimes.List(labels.Everything())
+	clusterRuntimes, _ := c.ClusterTrainingRuntimes.List(labels.Everything())
+
+	for kind, names := range map[string][]types.NamespacedName{
+		trainer.TrainJobKind:               undecodableNames(jobs),
+		trainer.TrainingRuntimeKind:        undecodableNames(runtimes),
+		trainer.ClusterTrainingRuntimeKind: undecodableNames(clusterRuntimes),
+	} {
+		for _, name := range names[:min(len(names), maxUndecodableNames)] {
+			ch <- metrics.NewLazyConstMetric(c.undecodable, metrics.GaugeValue, 1, kind, name.Namespace, name.Name)
+		}
+
+		others := max(len(names)-maxUndecodableNames, 0)
+		ch <- metrics.NewLazyConstMetric(c.undecodable, metrics.GaugeValue, float64(others), kind, "", nameOther)
+	}
+}
+
+// undecodableNames returns the sorted names of the objects that cannot be decoded.
+func undecodableNames[T metav1.Object](objects []T) []types.NamespacedName {
+	var names []types.NamespacedName
+	for _, obj := range objects {
+		if undecodable.Err(obj) != nil {
+			names = append(names, types.NamespacedName{Namespace: obj.GetNamespace(), Name: obj.GetName()})
+		}
+	}
+
+	slices.SortFunc(names, func(a, b types.NamespacedName) int { return strings.Compare(a.String(), b.String()) })
+	return names
 }
 
 type reasonLabels struct {

@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/component-base/metrics"
 	clocktesting "k8s.io/utils/clock/testing"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -170,8 +172,33 @@ func TestTrainJobCollectorCardinality(t *testing.T) {
 	if other := got["trainjobs torch (other) Unknown"]; other != 2*maxRuntimes || got["trainjobs torch r099 Unknown"] != 1 {
 		t.Errorf("got %v TrainJobs with runtime (other), want only the first %d runtimes to be labeled by name", other, maxRuntimes)
 	}
-	// A series is exported for every state and stall reason, even if its value is zero.
-	if want := (maxRuntimes+1)*len(states) + 1 + len(stallReasons) + 2*len(Timers()); len(got) != want {
+	// A series is exported for every state, stall reason and kind, even if its value is zero.
+	const kinds = 3
+	if want := (maxRuntimes+1)*len(states) + 1 + len(stallReasons) + 2*len(Timers()) + kinds; len(got) != want {
 		t.Errorf("got %d series, want %d", len(got), want)
+	}
+}
+
+func TestUndecodableObjects(t *testing.T) {
+	placeholder := func(namespace, name string) metav1.ObjectMeta {
+		return metav1.ObjectMeta{Namespace: namespace, Name: name, Annotations: map[string]string{undecodable.Annotation: "error"}}
+	}
+	objects := []any{torchRuntime, &trainer.ClusterTrainingRuntime{ObjectMeta: placeholder("", "broken")}}
+	for i := range maxUndecodableNames + 2 {
+		objects = append(objects, &trainer.TrainJob{ObjectMeta: placeholder("team", fmt.Sprintf("j%03d", i))})
+	}
+
+	got := scrape(t, newCollector(true, objects...))
+	for series, want := range map[string]float64{
+		"undecodable_objects ClusterTrainingRuntime broken ": 1,
+		"undecodable_objects ClusterTrainingRuntime torch ":  0,
+		"undecodable_objects TrainJob j099 team":             1,
+		"undecodable_objects TrainJob j100 team":             0,
+		"undecodable_objects TrainJob (other) ":              2,
+		"trainjobs_by_reason other Unknown":                  0,
+	} {
+		if got[series] != want {
+			t.Errorf("got %v for %q, want %v", got[series], series, want)
+		}
 	}
 }

@@ -38,6 +38,9 @@ type Metadata struct {
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
 
+// GetAnnotations returns the runtime's annotations.
+func (r *Runtime) GetAnnotations() map[string]string { return r.Metadata.Annotations }
+
 // FromClusterTrainingRuntime returns the snapshot content for r. It shares memory with r.
 func FromClusterTrainingRuntime(r *trainer.ClusterTrainingRuntime) *Runtime {
 	return &Runtime{TypeMeta: typeMeta(trainer.ClusterTrainingRuntimeKind), Metadata: metadataFromObject(r), Spec: r.Spec}

@@ -27,6 +27,7 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/fakes"
 )
@@ -422,6 +423,50 @@ func TestSpecChangeDuringDeletion(t *testing.T) {
 	if f.review(t, PathValidateRuntime, torch, changedRuntime).Allowed {
 		t.Error("expected the invalid runtime to be denied")
 	}
+}
+
+func TestUndecodableStoredObjects(t *testing.T) {
+	placeholder := builders.ClusterTrainingRuntime("torch", trainer.TrainingRuntimeSpec{})
+	placeholder.Annotations = map[string]string{undecodable.Annotation: "ClusterTrainingRuntime torch cannot be decoded"}
+	f := clusterState{cached: []runtime.Object{placeholder}, live: []runtime.Object{placeholder}}.start(t)
+
+	job := builders.TrainJob("a", builders.Suspend(true))
+	malformed := runtime.RawExtension{
+		Raw: []byte(`{"apiVersion":"trainer.kubeflow.org/v1alpha1","kind":"TrainJob","spec":{"backoffLimit":1.0000000001}}`),
+	}
+
+	t.Run("a repair is allowed", func(t *testing.T) {
+		for _, path := range []string{PathMutateTrainJob, PathValidateTrainJob} {
+			response := f.review(t, path, job, job, func(r *admissionv1.AdmissionRequest) { r.OldObject = malformed })
+			if !response.Allowed || response.Patch != nil {
+				t.Errorf("%s: got %+v, want the update to be allowed without a patch", path, response)
+			}
+		}
+	})
+
+	t.Run("an update that does not repair is denied", func(t *testing.T) {
+		response := f.review(t, PathValidateTrainJob, job, job, func(r *admissionv1.AdmissionRequest) {
+			r.OldObject = malformed
+			r.Object = malformed
+		})
+		if response.Allowed || !strings.Contains(response.Result.Message, "spec.backoffLimit") {
+			t.Errorf("got %+v, want a denial that names the field", response)
+		}
+	})
+
+	t.Run("a new TrainJob cannot use the runtime", func(t *testing.T) {
+		response := f.review(t, PathValidateTrainJob, nil, job)
+		if response.Allowed || !strings.Contains(response.Result.Message, "ClusterTrainingRuntime torch cannot be decoded") {
+			t.Errorf("got %+v, want a denial that names the runtime", response)
+		}
+	})
+
+	t.Run("the runtime does not block updates", func(t *testing.T) {
+		patched := builders.TrainJob("a", builders.Suspend(true), builders.Patches(makePatch("node")))
+		if response := f.review(t, PathValidateTrainJob, job, patched); !response.Allowed {
+			t.Errorf("got %+v, want the update to be allowed", response.Result)
+		}
+	})
 }
 
 func TestMutate(t *testing.T) {

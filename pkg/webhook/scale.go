@@ -12,6 +12,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/pkg/validation"
 )
@@ -57,6 +58,9 @@ func (w *trainJobWebhook) validateScale(ctx context.Context, request *admissionv
 	}
 	if err != nil {
 		return admissionv1.AdmissionResponse{}, fmt.Errorf("failed to get the TrainJob for scale validation: %w", err)
+	}
+	if err := undecodable.Err(old); err != nil {
+		return admissionv1.AdmissionResponse{}, apierrors.NewBadRequest(fmt.Sprintf("%v: fix the value before you scale the TrainJob", err))
 	}
 
 	job := old.DeepCopy()

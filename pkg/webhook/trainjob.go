@@ -12,12 +12,14 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/pkg/validation"
 )
@@ -73,6 +75,10 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 	}
 
 	old, job, err := decodeTrainJobs(request)
+	if errors.Is(err, errRepair) {
+		// There is nothing to compare with. The CRD's rules still apply, and the controller reports other errors in the status.
+		return admissionv1.AdmissionResponse{}, nil
+	}
 	if apierrors.IsRequestEntityTooLargeError(err) && onlySuspends(request) {
 		// Labels are not subject to admission. Adding many must not protect a TrainJob from preemption.
 		return admissionv1.AdmissionResponse{}, nil
@@ -104,6 +110,15 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 
 // validateWithRuntime validates a create or an update against a runtime, which can be nil.
 func (w *trainJobWebhook) validateWithRuntime(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) validation.Review {
+	if runtime != nil && undecodable.Err(runtime) != nil {
+		if old == nil {
+			detail := fmt.Sprintf("%v: fix the runtime, or use another one", undecodable.Err(runtime))
+			path := field.NewPath("spec", "runtimeRef", "name")
+			return validation.Review{Errors: field.ErrorList{field.Invalid(path, job.Spec.RuntimeRef.Name, detail)}}
+		}
+		runtime = nil // Like a missing runtime, it does not block updates.
+	}
+
 	if untrusted.Size(runtime) > maxSmallRuntimeBytes {
 		w.largeRuntime.Lock()
 		defer w.largeRuntime.Unlock()

@@ -88,7 +88,7 @@ func validateRuntime(_ context.Context, request *admissionv1.AdmissionRequest) (
 	}
 
 	if request.Operation == admissionv1.Update {
-		// An oversized runtime cannot be decoded, but it can be replaced.
+		// A stored runtime that is oversized or cannot be decoded can still be replaced.
 		old, err := decodeObject[trainer.TrainingRuntime](request.OldObject.Raw, "oldObject", kind, request.Namespace)
 		if err == nil && equality.Semantic.DeepEqual(old.Spec, runtime.Spec) {
 			return admissionv1.AdmissionResponse{}, nil
@@ -137,16 +137,20 @@ func decodeObject[T any, P object[T]](raw []byte, field, kind, namespace string)
 	return obj, nil
 }
 
-// decodeTrainJobs decodes the TrainJobs in a request. old is nil on create.
+// errRepair reports an update that makes a stored TrainJob decodable again.
+var errRepair = errors.New("the stored TrainJob cannot be decoded")
+
+// decodeTrainJobs decodes the TrainJobs in a request. old is nil on create. It returns errRepair if only the old one is malformed.
 func decodeTrainJobs(request *admissionv1.AdmissionRequest) (old, job *trainer.TrainJob, err error) {
-	if request.Operation == admissionv1.Update {
-		old, err = decodeObject[trainer.TrainJob](request.OldObject.Raw, "oldObject", trainer.TrainJobKind, request.Namespace)
-		if err != nil {
-			return nil, nil, err
-		}
+	job, err = decodeObject[trainer.TrainJob](request.Object.Raw, "object", trainer.TrainJobKind, request.Namespace)
+	if err != nil || request.Operation != admissionv1.Update {
+		return nil, job, err
 	}
 
-	job, err = decodeObject[trainer.TrainJob](request.Object.Raw, "object", trainer.TrainJobKind, request.Namespace)
+	old, err = decodeObject[trainer.TrainJob](request.OldObject.Raw, "oldObject", trainer.TrainJobKind, request.Namespace)
+	if apierrors.IsBadRequest(err) {
+		return nil, nil, errRepair
+	}
 
 	return old, job, err
 }

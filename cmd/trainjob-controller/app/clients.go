@@ -23,6 +23,7 @@ import (
 
 	"github.com/trainjob/controller/generated/clientset/versioned"
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // Client-side rate limit for the event recorder, in requests per second.
@@ -76,7 +77,7 @@ func newClients(config *rest.Config, qps float32, burst int) (*clients, error) {
 		return nil, fmt.Errorf("failed to create the Kubernetes client: %w", err)
 	}
 
-	trainerClient, err := versioned.NewForConfig(config)
+	trainerClient, err := undecodable.NewRESTClient(config)
 	if err != nil {
 		return nil, fmt.Errorf("failed to create the TrainJob client: %w", err)
 	}
@@ -98,7 +99,7 @@ func newClients(config *rest.Config, qps float32, burst int) (*clients, error) {
 
 	return &clients{
 		core:     kubeClient,
-		trainer:  trainerClient,
+		trainer:  versioned.New(trainerClient),
 		jobSet:   jobSetClient,
 		dynamic:  dynamicClient,
 		metadata: metadataClient,

@@ -95,6 +95,8 @@ func NewControllers(
 	jobSetController := jobset.NewController(config, snapshotErrors, progressServer)
 	lifecycleController := lifecycle.NewController(config, jobSetController.FailedPods)
 	return func(ctx context.Context) {
+		shared.reportUndecodable(ctx, config.Recorder)
+
 		var wg sync.WaitGroup
 		wg.Go(func() { snapshotController.Run(ctx, int(o.SnapshotSyncs)) })
 		wg.Go(func() { jobSetController.Run(ctx, int(o.JobSetSyncs)) })

@@ -4,15 +4,19 @@ import (
 	"context"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/tools/record"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions"
 	trainerv1alpha1informers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/controller/informers"
 )
 
@@ -96,6 +100,16 @@ func (s *SharedInformers) Run(ctx context.Context) {
 
 	for _, factory := range s.factories {
 		factory.Shutdown()
+	}
+}
+
+// reportUndecodable logs each TrainJob and runtime that cannot be decoded, and records a Warning event for it.
+func (s *SharedInformers) reportUndecodable(ctx context.Context, recorder record.EventRecorder) {
+	for _, informer := range []cache.SharedIndexInformer{s.TrainJobs.Informer(), s.runtimes.Informer(), s.clusterRuntimes.Informer()} {
+		informers.ReportUndecodable(ctx, informer, func(obj metav1.Object, err error) {
+			recorder.Eventf(obj.(runtime.Object), corev1.EventTypeWarning, controller.EventUndecodable,
+				"%v. The controller ignores the object until you fix the value or delete the object.", err)
+		})
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	trainerclientset "github.com/trainjob/controller/generated/clientset/versioned"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions"
 	"github.com/trainjob/controller/pkg/history/collector"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 const noResync = 0
@@ -39,7 +40,7 @@ func newInformerFactories(config *rest.Config) (*informerFactories, error) {
 		return nil, fmt.Errorf("failed to create the Kubernetes client: %w", err)
 	}
 
-	trainerClient, err := trainerclientset.NewForConfig(config)
+	trainerClient, err := undecodable.NewRESTClient(config)
 	if err != nil {
 		return nil, fmt.Errorf("failed to create the TrainJob client: %w", err)
 	}
@@ -55,7 +56,7 @@ func newInformerFactories(config *rest.Config) (*informerFactories, error) {
 
 	return &informerFactories{
 		namespaces: kubeinformers.NewSharedInformerFactory(kubeClient, noResync),
-		trainer:    trainerinformers.NewSharedInformerFactory(trainerClient, noResync),
+		trainer:    trainerinformers.NewSharedInformerFactory(trainerclientset.New(trainerClient), noResync),
 		jobSet:     jobsetinformers.NewSharedInformerFactory(jobSetClient, noResync),
 		configMaps: kubeinformers.NewSharedInformerFactoryWithOptions(kubeClient, noResync, withLabel(trainer.LabelTrainJobName)),
 		workloads:  kubeinformers.NewSharedInformerFactoryWithOptions(kubeClient, noResync, withLabel(jobset.JobSetNameKey)),

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	coreinformers "k8s.io/client-go/informers/core/v1"
@@ -26,6 +27,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/util/panics"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // Sources are the informers of TrainJobs and of the objects that belong to them. They come from the generated informer
@@ -95,10 +97,10 @@ func New(sources Sources) (*Informers, error) {
 	}, nil
 }
 
-// TrainJob returns the cached TrainJob, or nil if it does not exist or is managed by another controller.
+// TrainJob returns the cached TrainJob, or nil if it does not exist, cannot be decoded or is managed by another controller.
 func (i *Informers) TrainJob(key cache.ObjectName) *trainer.TrainJob {
 	job, err := i.trainJobLister.TrainJobs(key.Namespace).Get(key.Name)
-	if err != nil || !trainjob.IsManaged(job) { // A lister returns only NotFound errors.
+	if err != nil || undecodable.Err(job) != nil || !trainjob.IsManaged(job) { // A lister returns only NotFound errors.
 		return nil
 	}
 
@@ -256,6 +258,27 @@ func OnChange[T cache.Object](ctx context.Context, informer cache.SharedIndexInf
 			var unknown T
 			if deleted.OptionalObj != unknown {
 				handle(deleted.OptionalObj)
+			}
+		},
+	})
+}
+
+// ReportUndecodable logs each object that cannot be decoded, and passes it to report. It does so again only if the error changes.
+func ReportUndecodable(ctx context.Context, informer cache.SharedIndexInformer, report func(metav1.Object, error)) {
+	logger := klog.FromContext(ctx)
+	onAdd := func(obj metav1.Object) {
+		if err := undecodable.Err(obj); err != nil {
+			logger.Error(err, "Ignoring object that cannot be decoded", "object", klog.KObj(obj))
+			report(obj, err)
+		}
+	}
+
+	AddHandler(ctx, informer, cache.TypedResourceEventHandlerFuncs[metav1.Object]{
+		AddFunc: onAdd,
+		UpdateFunc: func(old, obj metav1.Object) {
+			sameError := old.GetAnnotations()[undecodable.Annotation] == obj.GetAnnotations()[undecodable.Annotation]
+			if !sameError || old.GetUID() != obj.GetUID() {
+				onAdd(obj)
 			}
 		},
 	})

@@ -29,6 +29,7 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // Controller creates runtime snapshots.
@@ -248,6 +249,9 @@ func (c *Controller) newSnapshot(ctx context.Context, job *trainer.TrainJob) (*c
 	if runtime == nil {
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
 			"%s not found. The TrainJob will start once the runtime is created.", describeRuntime(job))
+	}
+	if err := undecodable.Err(runtime); err != nil {
+		return nil, trainjob.Errorf(trainer.ReasonRuntimeInvalid, "%v. The TrainJob will start once the runtime is fixed.", err)
 	}
 	if _, err := render.Render(job, render.FromSnapshot(runtime)); err != nil {
 		return nil, wrapInvalidRuntimeError(err)

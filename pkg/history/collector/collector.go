@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -26,6 +27,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // Store persists the changes that a Collector observes.
@@ -64,6 +66,7 @@ type Collector struct {
 	budget          *memoryBudget
 	namespaceLister corelisters.NamespaceLister
 	trainJobLister  trainerlisters.TrainJobLister
+	trainJobs       cache.SharedIndexInformer
 	// snapshots caches *snapshot instead of ConfigMaps, so it has no lister.
 	snapshots cache.SharedIndexInformer
 	informers []informerWithHandler
@@ -72,6 +75,8 @@ type Collector struct {
 	unownedBudget *memoryBudget
 	// pendingEvents is a semaphore that limits the number of events that are waiting to be written.
 	pendingEvents chan struct{}
+	// unrecordedDeletion is true if a TrainJob that could not be decoded was deleted, which only markMissing can record.
+	unrecordedDeletion atomic.Bool
 
 	mu      sync.Mutex
 	owners  *ownerIndex
@@ -123,6 +128,14 @@ func (c *Collector) onTrainJob(obj any, event watch.EventType) {
 	_, tombstone := obj.(cache.DeletedFinalStateUnknown)
 	job, ok := objectFromEvent(obj).(*trainer.TrainJob)
 	if !ok {
+		return
+	}
+
+	if undecodable.Err(job) != nil {
+		// Keep the record of the last version that could be decoded, if there is one.
+		if event == watch.Deleted {
+			c.unrecordedDeletion.Store(true)
+		}
 		return
 	}
 

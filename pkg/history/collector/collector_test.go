@@ -41,7 +41,6 @@ type fixture struct {
 	store *faultyStore
 
 	namespaces cache.SharedIndexInformer
-	trainJobs  cache.SharedIndexInformer
 }
 
 type faultyStore struct {
@@ -79,7 +78,6 @@ func newFixture(t *testing.T) *fixture {
 		Pods:       kube.Core().V1().Pods(),
 	}
 	f.namespaces = informers.Namespaces.Informer()
-	f.trainJobs = informers.TrainJobs.Informer()
 	f.Collector, err = New(Config{Informers: informers, Store: f.store, Clock: f.clock, Interval: time.Second})
 	if err != nil {
 		t.Fatal(err)

@@ -31,6 +31,7 @@ type Informers struct {
 func (c *Collector) setupInformers(informers Informers) error {
 	c.namespaceLister = informers.Namespaces.Lister()
 	c.trainJobLister = informers.TrainJobs.Lister()
+	c.trainJobs = informers.TrainJobs.Informer()
 	c.snapshots = informers.ConfigMaps.Informer()
 	c.informers = []informerWithHandler{
 		{SharedIndexInformer: informers.TrainJobs.Informer(), handle: survivePanics(c.onTrainJob)},

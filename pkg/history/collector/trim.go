@@ -17,6 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/util/panics"
 	"github.com/trainjob/controller/pkg/util/redact"
 	"github.com/trainjob/controller/pkg/util/textutil"
+	"github.com/trainjob/controller/pkg/util/undecodable"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
@@ -89,6 +90,10 @@ func (c *Collector) trimByType(obj any) any {
 }
 
 func (c *Collector) trimTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
+	if undecodable.Err(job) != nil {
+		return job // A placeholder is small, and is never stored.
+	}
+
 	// Check the size before masking, which is slow for large objects, and again afterward, because masking can increase it.
 	size := untrusted.Size(informers.Strip(job))
 	if !c.budget.admit(job, size) {
@@ -129,7 +134,7 @@ func (c *Collector) trimJobSet(full *jobset.JobSet) *jobset.JobSet {
 // write the status.
 func (c *Collector) maskTrainJob(job *trainer.TrainJob, size int) (*trainer.TrainJob, error) {
 	cached, err := c.trainJobLister.TrainJobs(job.Namespace).Get(job.Name)
-	if err != nil || cached.UID != job.UID || c.budget.allowMasking(job, size, c.clock.Now()) {
+	if err != nil || cached.UID != job.UID || undecodable.Err(cached) != nil || c.budget.allowMasking(job, size, c.clock.Now()) {
 		return maskObject(c.masker, job)
 	}
 

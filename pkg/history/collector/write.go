@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -15,6 +16,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
+	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/metrics"
 )
@@ -32,6 +34,10 @@ const (
 func (c *Collector) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
+	informers.ReportUndecodable(ctx, c.trainJobs, func(job metav1.Object, _ error) {
+		metrics.Dropped.WithLabelValues(job.GetNamespace(), metrics.ReasonUndecodable).Inc()
+	})
 
 	for _, selector := range eventSelectors {
 		wg.Go(func() {
@@ -57,7 +63,7 @@ func (c *Collector) Run(ctx context.Context) {
 			stopping = true
 		}
 
-		if c.dropped {
+		if c.unrecordedDeletion.Swap(false) || c.dropped {
 			missingMarked = false // a deletion may have been dropped
 		}
 

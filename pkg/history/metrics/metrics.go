@@ -23,6 +23,8 @@ const (
 	ReasonStorageLimit = "storage_limit"
 	// ReasonInvalid means that an update cannot be encoded or that the database rejected its content.
 	ReasonInvalid = "invalid"
+	// ReasonUndecodable means that a TrainJob cannot be decoded.
+	ReasonUndecodable = "undecodable"
 )
 
 var (

@@ -63,7 +63,7 @@ func TestWebhookUnavailable(t *testing.T) {
 func TestSpecChangeDuringDeletion(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, runtimeWithHeldPods())
-	env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.BackoffLimit(1))
+	env.NewTrainJob(t, namespace, "a", builders.Suspend(true), func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(1)) })
 
 	objects := map[string]string{
 		"trainjob/a":                             `{"spec":{"backoffLimit":1.0000000001}}`,
