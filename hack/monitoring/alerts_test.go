@@ -86,6 +86,18 @@ var alertCases = map[string]struct {
 		firing:    `workqueue_longest_running_processor_seconds{J,name="jobset"} 0x50 60 120 180 240x10`,
 		summary:   "A worker is stuck in work queue jobset",
 	},
+	"TrainJobInformerFailing": {
+		notFiring: `Cinformer_errors_total{J,informer="pods"} 1x20 5 9x20 12x20`,
+		firing:    `Cinformer_errors_total{J,informer="pods"} _x40 1+1x20`,
+		summary:   "The TrainJob controller cannot watch pods",
+	},
+	"TrainJobObjectsUndecodable": {
+		notFiring: `Cundecodable_objects{J,kind="TrainJob",name="(other)"} 0x60`,
+		firing: `Cundecodable_objects{J,kind="TrainJob",name="(other)"} 0x60
+			Cundecodable_objects{J,kind="TrainJob",trainjob_namespace="team",name="a"} _x40 1x20
+			Cundecodable_objects{J,kind="TrainJob",trainjob_namespace="team",name="b"} _x40 1x20`,
+		summary: "2 objects of kind TrainJob cannot be decoded",
+	},
 	"TrainJobAPIWriteErrors": {
 		notFiring: `Capi_writes_total{J,verb="create",resource="jobsets",code="201"} 0+100x60
 			Capi_writes_total{J,verb="create",resource="jobsets",code="409"} 0+100x60

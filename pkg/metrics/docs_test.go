@@ -174,6 +174,10 @@ var labelDocs = []struct {
 			"`(missing)` for a ClusterTrainingRuntime that does not exist, or `(other)`.",
 	},
 	{
+		label: "informer",
+		text:  "The watched resource, such as `pods`. Events have an informer for each kind of object, such as `Pod events`.",
+	},
+	{
 		label: "kind",
 		text:  "`TrainJob`, `TrainingRuntime` or `ClusterTrainingRuntime`.",
 	},

@@ -39,6 +39,7 @@ type Metrics struct {
 	buildInfo                 *metrics.GaugeVec
 	leader                    *metrics.Gauge
 	apiWrites                 *metrics.CounterVec
+	informerErrors            *metrics.CounterVec
 	lifecycle                 lifecycleMetrics
 }
 
@@ -131,6 +132,13 @@ func New() *Metrics {
 			Help:           "Number of API write requests, by verb, resource and status code (none if there was no response).",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"verb", "resource", "code"}),
+		informerErrors: metrics.NewCounterVec(&metrics.CounterOpts{
+			Namespace:      namespace,
+			Subsystem:      subsystem,
+			Name:           "informer_errors_total",
+			Help:           "Number of times that an informer failed to list or watch, by informer. Its cache is outdated while this increases.",
+			StabilityLevel: metrics.ALPHA,
+		}, []string{"informer"}),
 		lifecycle: newLifecycleMetrics(),
 	}
 }
@@ -141,7 +149,7 @@ func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 	err := registerAll(register, append(m.lifecycle.collectors(),
 		m.syncDuration, m.syncPanics, m.snapshotsCreated, m.snapshotFailures, m.jobSetsCreated,
 		m.deadlineDelay, m.ttlDelay, m.progressDeadlinesExceeded, m.progressProbe, m.buildInfo, m.leader, m.apiWrites,
-		m.restarts, m.nodeFaults,
+		m.restarts, m.nodeFaults, m.informerErrors,
 	)...)
 
 	// Initialize these series to zero, so that increase() detects the first occurrence.
@@ -195,6 +203,9 @@ func (m *Metrics) ObserveSync(queue Queue, result Result, duration time.Duration
 func (m *Metrics) SyncPanicked(queue Queue) {
 	m.syncPanics.WithLabelValues(boundedLabelValue(Queues(), queue)).Inc()
 }
+
+// InformerFailed records that an informer has failed to list or watch its resource.
+func (m *Metrics) InformerFailed(informer string) { m.informerErrors.WithLabelValues(informer).Inc() }
 
 // JobSetCreated records the creation of a JobSet.
 func (m *Metrics) JobSetCreated() { m.jobSetsCreated.Inc() }

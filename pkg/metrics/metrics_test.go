@@ -38,6 +38,7 @@ func recordAllMetrics(m *Metrics) {
 	m.ProgressDeadlineExceeded("unexpected")
 	m.TrainJobRestarted("unexpected", 1)
 	m.NodeFault("gpu-7")
+	m.InformerFailed("pods")
 	for _, suspended := range []bool{true, false} {
 		m.TrainJobStarted(suspended, time.Second)
 		m.TrainJobRunning(suspended, time.Second)
@@ -128,6 +129,7 @@ func TestRegisteredMetrics(t *testing.T) {
 		"trainjob_controller_restarts_total":                      {"cause": append(toStrings(failureCategories), labelValueOther)},
 		"trainjob_controller_node_faults_total":                   {"node": {"gpu-7"}},
 		"trainjob_controller_undecodable_objects":                 {"kind": nil, "trainjob_namespace": nil, "name": {nameOther}},
+		"trainjob_controller_informer_errors_total":               {"informer": {"pods"}},
 		"trainjob_controller_progress_probe_success":              {},
 		"trainjob_controller_build_info": {
 			"version": nil, "git_commit": nil, "build_date": nil, "go_version": nil, "platform": nil,

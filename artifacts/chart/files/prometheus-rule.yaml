@@ -113,6 +113,26 @@ spec:
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobworkerstuck
   - name: trainjob-controller.api
     rules:
+    - alert: TrainJobInformerFailing
+      expr: |-
+        sum by (informer) (increase(trainjob_controller_informer_errors_total{job="trainjob-controller"}[3m])) > 0
+      for: 5m
+      labels:
+        severity: critical
+      annotations:
+        summary: 'The TrainJob controller cannot watch {{ $labels.informer }}'
+        description: 'The controller does not see changes, so TrainJobs in any namespace may not start, restart, suspend or finish.'
+        runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobinformerfailing
+    - alert: TrainJobObjectsUndecodable
+      expr: |-
+        sum by (kind) (trainjob_controller_undecodable_objects{job="trainjob-controller"}) > 0
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $value }} objects of kind {{ $labels.kind }} cannot be decoded'
+        description: 'The controller ignores these objects. They can stop other controllers, such as Kueue, in all namespaces.'
+        runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobobjectsundecodable
     - alert: TrainJobAPIWriteErrors
       expr: |-
         sum by (resource) (rate(trainjob_controller_api_writes_total{job="trainjob-controller",code=~"5..|429|none"}[10m]))

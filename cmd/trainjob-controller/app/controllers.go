@@ -36,7 +36,7 @@ func NewControllerConfig(
 		return controller.Config{}, nil, err
 	}
 
-	shared, err := newSharedInformers(c, o.WatchNamespace)
+	shared, err := newSharedInformers(c, o.WatchNamespace, m)
 	if err != nil {
 		return controller.Config{}, nil, fmt.Errorf("failed to create informers: %w", err)
 	}

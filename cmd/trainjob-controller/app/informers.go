@@ -18,6 +18,7 @@ import (
 	trainerv1alpha1informers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/controller/informers"
+	"github.com/trainjob/controller/pkg/metrics"
 )
 
 // noResync disables periodic resyncs. Every object that a sync reads has an event handler, and timers are delayed enqueues.
@@ -40,7 +41,7 @@ type SharedInformers struct {
 }
 
 // newSharedInformers creates the informers for a namespace, or for all namespaces if it is empty.
-func newSharedInformers(c *clients, namespace string) (*SharedInformers, error) {
+func newSharedInformers(c *clients, namespace string, m *metrics.Metrics) (*SharedInformers, error) {
 	trainerFactory := trainerinformers.NewSharedInformerFactoryWithOptions(c.trainer, noResync,
 		trainerinformers.WithNamespace(namespace), trainerinformers.WithTransform(informers.Trim))
 	jobSetFactory := jobsetinformers.NewSharedInformerFactoryWithOptions(c.jobSet, noResync,
@@ -82,6 +83,13 @@ func newSharedInformers(c *clients, namespace string) (*SharedInformers, error) 
 		sources.Events[kind] = eventFactory.Core().V1().Events().Informer()
 		s.byResource[kind+" events"] = sources.Events[kind]
 		s.factories = append(s.factories, eventFactory)
+	}
+
+	// Failures do not affect readiness, because the webhook would become unavailable for all tenants.
+	for resource, informer := range s.byResource {
+		if err := informer.SetWatchErrorHandlerWithContext(informers.CountErrors(func() { m.InformerFailed(resource) })); err != nil {
+			return nil, err
+		}
 	}
 
 	var err error

@@ -17,7 +17,7 @@ import (
 
 func TestSharedInformers(t *testing.T) {
 	ct.Run(t, "watches with selectors", func(t *testing.T, f *ct.Fixture) {
-		i, err := newSharedInformers(&clients{core: f.Kube, trainer: f.Config.TrainerClient, jobSet: f.Config.JobSetClient}, "")
+		i, err := newSharedInformers(&clients{core: f.Kube, trainer: f.Config.TrainerClient, jobSet: f.Config.JobSetClient}, "", f.Config.Metrics)
 		f.Must(err)
 		ct.Expect(t, "synced before Run", false, i.HasSynced())
 		ct.Expect(t, "resources before Run", []string{
@@ -48,7 +48,7 @@ func TestSharedInformers(t *testing.T) {
 	})
 
 	ct.Run(t, "trims the objects of each factory", func(t *testing.T, f *ct.Fixture) {
-		i, err := newSharedInformers(&clients{core: f.Kube, trainer: f.Config.TrainerClient, jobSet: f.Config.JobSetClient}, "")
+		i, err := newSharedInformers(&clients{core: f.Kube, trainer: f.Config.TrainerClient, jobSet: f.Config.JobSetClient}, "", f.Config.Metrics)
 		f.Must(err)
 
 		job := builders.TrainJob("a")

@@ -8,6 +8,7 @@ import (
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetclientset "sigs.k8s.io/jobset/client-go/clientset/versioned"
 	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions"
@@ -15,7 +16,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerclientset "github.com/trainjob/controller/generated/clientset/versioned"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions"
+	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/history/collector"
+	"github.com/trainjob/controller/pkg/history/metrics"
 	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
@@ -54,13 +57,34 @@ func newInformerFactories(config *rest.Config) (*informerFactories, error) {
 		return kubeinformers.WithTweakListOptions(func(options *metav1.ListOptions) { options.LabelSelector = key })
 	}
 
-	return &informerFactories{
+	f := &informerFactories{
 		namespaces: kubeinformers.NewSharedInformerFactory(kubeClient, noResync),
 		trainer:    trainerinformers.NewSharedInformerFactory(trainerclientset.New(trainerClient), noResync),
 		jobSet:     jobsetinformers.NewSharedInformerFactory(jobSetClient, noResync),
 		configMaps: kubeinformers.NewSharedInformerFactoryWithOptions(kubeClient, noResync, withLabel(trainer.LabelTrainJobName)),
 		workloads:  kubeinformers.NewSharedInformerFactoryWithOptions(kubeClient, noResync, withLabel(jobset.JobSetNameKey)),
-	}, nil
+	}
+
+	return f, countErrors(f.informers())
+}
+
+// countErrors counts the failed list and watch requests of each informer.
+func countErrors(all collector.Informers) error {
+	for resource, informer := range map[string]cache.SharedIndexInformer{
+		"namespaces": all.Namespaces.Informer(),
+		"trainjobs":  all.TrainJobs.Informer(),
+		"jobsets":    all.JobSets.Informer(),
+		"configmaps": all.ConfigMaps.Informer(),
+		"jobs":       all.Jobs.Informer(),
+		"pods":       all.Pods.Informer(),
+	} {
+		count := metrics.InformerErrors.WithLabelValues(resource).Inc
+		if err := informer.SetWatchErrorHandlerWithContext(informers.CountErrors(count)); err != nil {
+			return err
+		}
+	}
+
+	return nil
 }
 
 func (f *informerFactories) informers() collector.Informers {

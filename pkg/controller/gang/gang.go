@@ -28,6 +28,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/controller/informers"
+	"github.com/trainjob/controller/pkg/metrics"
 	rendergang "github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/textutil"
@@ -86,6 +87,7 @@ type Manager struct {
 	client  dynamic.Interface
 	factory dynamicinformer.DynamicSharedInformerFactory
 	enqueue func(cache.ObjectName)
+	metrics *metrics.Metrics
 
 	mu        sync.Mutex
 	informers map[schema.GroupVersionKind]cache.SharedIndexInformer
@@ -100,6 +102,7 @@ func NewManager(config *controller.Config, enqueue func(cache.ObjectName)) *Mana
 		client:    config.DynamicClient,
 		factory:   factory,
 		enqueue:   enqueue,
+		metrics:   config.Metrics,
 		informers: map[schema.GroupVersionKind]cache.SharedIndexInformer{},
 	}
 }
@@ -155,13 +158,15 @@ func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKin
 	resource, _ := meta.UnsafeGuessKindToResource(kind)
 	informer := m.factory.ForResource(resource).Informer()
 
+	handleError := informers.CountErrors(func() { m.metrics.InformerFailed(resource.GroupResource().String()) })
+
 	// These three calls fail only if the informer has already started.
 	_ = informer.SetTransform(trim)
 	_ = informer.AddIndexers(cache.TypedIndexersToIndexers(cache.TypedIndexers[*Object]{byTrainJob: indexByTrainJob}))
 	_ = informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
 		// The reflector retries with backoff until the API is available. The missing API is reported in the TrainJob status.
 		if !apierrors.IsNotFound(err) {
-			cache.DefaultWatchErrorHandler(ctx, r, err)
+			handleError(ctx, r, err)
 		}
 	})
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -261,6 +262,17 @@ func OnChange[T cache.Object](ctx context.Context, informer cache.SharedIndexInf
 			}
 		},
 	})
+}
+
+// CountErrors returns a watch error handler that calls count if a list or watch request has failed, and then logs the error like
+// the default handler. The informer retries with backoff, and serves outdated objects in the meantime.
+func CountErrors(count func()) cache.WatchErrorHandlerWithContext {
+	return func(ctx context.Context, r *cache.Reflector, err error) {
+		if ctx.Err() == nil && !apierrors.IsResourceExpired(err) {
+			count()
+		}
+		cache.DefaultWatchErrorHandler(ctx, r, err)
+	}
 }
 
 // ReportUndecodable logs each object that cannot be decoded, and passes it to report. It does so again only if the error changes.

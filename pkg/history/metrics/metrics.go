@@ -53,6 +53,14 @@ var (
 		Help:           "Number of updates that were dropped or truncated, by namespace and reason.",
 		StabilityLevel: metrics.ALPHA,
 	}, []string{"namespace", "reason"})
+	// InformerErrors counts the failed list and watch requests of each informer.
+	InformerErrors = metrics.NewCounterVec(&metrics.CounterOpts{
+		Namespace:      namespace,
+		Subsystem:      subsystem,
+		Name:           "informer_errors_total",
+		Help:           "Number of times that an informer failed to list or watch, by informer. Nothing is recorded from it while this increases.",
+		StabilityLevel: metrics.ALPHA,
+	}, []string{"informer"})
 	// StoredBytes is the size in bytes of the stored history, per namespace.
 	StoredBytes = metrics.NewGaugeVec(&metrics.GaugeOpts{
 		Namespace:      namespace,
@@ -72,5 +80,5 @@ var (
 )
 
 func init() {
-	legacyregistry.MustRegister(WriteDuration, Pending, Dropped, StoredBytes, Purged)
+	legacyregistry.MustRegister(WriteDuration, Pending, Dropped, InformerErrors, StoredBytes, Purged)
 }

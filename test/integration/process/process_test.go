@@ -5,10 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -250,6 +252,42 @@ func TestWatchListDisabled(t *testing.T) {
 		if lists["list "+resource] == 0 {
 			t.Errorf("expected a list request for %s, got %v", resource, lists)
 		}
+	}
+}
+
+func TestFailingInformer(t *testing.T) {
+	stopSharedController(t)
+
+	var denied atomic.Bool
+	proxy := harness.NewAPIProxy(t, env.Config, func(next http.RoundTripper) http.RoundTripper {
+		return harness.RoundTripperFunc(func(r *http.Request) (*http.Response, error) {
+			if denied.Load() && r.URL.Path == "/api/v1/pods" {
+				r.Header.Del("Authorization") // The API server denies anonymous requests.
+			}
+			return next.RoundTrip(r)
+		})
+	})
+	kubeconfig := proxy.Kubeconfig(t, env.ControllerKubeconfig())
+	c, err := harness.StartController(t.Context(), env.Binary, kubeconfig, filepath.Join(t.TempDir(), "log"))
+	harness.Must(t, err)
+	t.Cleanup(func() { harness.Must(t, c.Stop()) })
+
+	denied.Store(true)
+	proxy.CloseConnections()
+
+	// The alert needs the metric to keep increasing.
+	harness.Eventually(t, harness.Timeout, func() string {
+		all := c.Metrics(t)["trainjob_controller_informer_errors_total"]
+		for _, series := range all {
+			if series.Metric["informer"] == "pods" && series.Value >= 2 {
+				return ""
+			}
+		}
+		return fmt.Sprintf("got the series %v, want at least two errors for pods", all)
+	})
+
+	if _, err := c.Get(t.Context(), "/readyz"); err != nil {
+		t.Errorf("the controller is not ready: %v", err)
 	}
 }
 
