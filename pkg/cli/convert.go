@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/trainjob/controller/pkg/convert"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 func newConvertCommand(o *options) *cobra.Command {
@@ -168,7 +169,7 @@ func (c *conversion) print(objects ...any) error {
 		}
 		delete(content, "status")
 
-		document, err := yaml.Marshal(content)
+		document, err := untrusted.MarshalYAML(content)
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 var strictDecoder = serializer.NewCodecFactory(scheme.Scheme, serializer.EnableStrict).UniversalDeserializer()
@@ -89,6 +91,10 @@ func jobID(job *trainer.TrainJob) objectID {
 
 // add decodes one document strictly. It ignores empty documents and other API groups.
 func (m *manifests) add(source string, document []byte) error {
+	if json.Valid(document) {
+		document = untrusted.EscapeUnprintable(document) // JSON is parsed as YAML too.
+	}
+
 	var typeMeta *metav1.TypeMeta
 	if err := yaml.Unmarshal(document, &typeMeta); err != nil || typeMeta == nil {
 		return err

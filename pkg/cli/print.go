@@ -23,6 +23,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // printer prints in the format that the --output flag selects, with kubectl's printers.
@@ -96,7 +97,7 @@ func (p *printer) printData(out io.Writer, data any) error {
 		return err
 	}
 	// json.Marshal does not escape C1 control characters. Escape them here so that the output writer does not strip them.
-	raw = c1ControlRegexp.ReplaceAllFunc(raw, func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, []rune(string(c))[0]) })
+	raw = untrusted.EscapeUnprintable(raw)
 	return p.delegate.PrintObj(&runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}, out)
 }
 
@@ -128,11 +129,8 @@ func pluralize(n int, noun string) string {
 	return fmt.Sprintf("%d %s%s", n, noun, textIf(n != 1, "s"))
 }
 
-var (
-	// controlRegexp matches ANSI control sequences, and control characters other than newline and tab.
-	controlRegexp   = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|[^\P{Cc}\n\t]`)
-	c1ControlRegexp = regexp.MustCompile(`[\x7f-\x9f]`)
-)
+// controlRegexp matches ANSI control sequences, and control characters other than newline and tab.
+var controlRegexp = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|[^\P{Cc}\n\t]`)
 
 // writer strips control characters, because much of the output is untrusted text from other users and their pods. It
 // records the first error, so that callers do not need to check each write. It is safe for concurrent use.

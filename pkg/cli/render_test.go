@@ -121,6 +121,17 @@ func TestRenderFiles(t *testing.T) {
 	}
 }
 
+func TestRenderControlCharacters(t *testing.T) {
+	const job = `{"apiVersion": "trainer.kubeflow.org/v1alpha1", "kind": "TrainJob", "metadata": {"name": "bert"},
+		"spec": {"runtimeRef": {"name": "jax"}, "trainer": {"env": [{"name": "A", "value": "a` + "\x7f\uffff" + `b"}]}}}`
+	list := `{"apiVersion": "v1", "kind": "List", "items": [` + job + `]}`
+
+	printed, _, err := runRender(t, map[string]string{"job.json": list, "runtime.yaml": runtimeYAML}, "job.json", "runtime.yaml")
+	if want := `value: "a\x7F\uFFFFb"`; err != nil || !strings.Contains(printed, want) {
+		t.Errorf("got error %v, want the output to contain %s:\n%s", err, want, printed)
+	}
+}
+
 func TestRenderGeneratedNameWithTemplate(t *testing.T) {
 	t.Setenv("KUBECONFIG", "missing")
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")

@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
-	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
@@ -112,7 +111,7 @@ func (o *Objects) YAML() ([]byte, error) {
 			delete(content, "data")
 		}
 
-		document, err := yaml.Marshal(content)
+		document, err := untrusted.MarshalYAML(content)
 		if err != nil {
 			return nil, err
 		}

@@ -10,7 +10,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -54,8 +53,8 @@ func encode(job *trainer.TrainJob, runtime *Runtime, convert func([]byte) ([]byt
 
 // toYAML converts the JSON of a typed runtime to YAML.
 func toYAML(data []byte) ([]byte, error) {
-	if bytes.ContainsFunc(data, isUnprintable) {
-		return untrusted.ToYAML(escapeUnprintable(data), toLosslessYAML)
+	if bytes.ContainsFunc(data, untrusted.IsUnprintable) {
+		return untrusted.ToYAML(untrusted.EscapeUnprintable(data), toLosslessYAML)
 	}
 	return untrusted.ToYAML(data, yaml.JSONToYAML) // The conversion is lossless here, and verifying it would double the cost.
 }
@@ -74,7 +73,7 @@ func EncodeExternal(job *trainer.TrainJob, runtime *unstructured.Unstructured) (
 		if err != nil {
 			return nil, err
 		}
-		return untrusted.ToYAML(escapeUnprintable(data), toLosslessYAML)
+		return untrusted.ToYAML(untrusted.EscapeUnprintable(data), toLosslessYAML)
 	})
 }
 
@@ -119,13 +118,14 @@ func dropLargestAnnotations(annotations map[string]string, excess int) map[strin
 }
 
 // toLosslessYAML converts JSON to block-style YAML if the result decodes to the same value. Otherwise,
-// and for deeply nested values, it returns the JSON, which is also valid YAML.
+// and for deeply nested values, it returns flow-style YAML, which is the JSON unless a key is very long.
 func toLosslessYAML(data []byte) ([]byte, error) {
 	var want any
 	if err := utiljson.Unmarshal(data, &want); err != nil {
 		return nil, err
 	}
 
+	data = untrusted.MarkLongKeys(data)
 	if !untrusted.IsTooDeep(want) {
 		if block, err := yaml.JSONToYAML(data); err == nil {
 			if len(block) > MaxBytes || verify(block, want) == nil {
@@ -154,25 +154,4 @@ func verify(document []byte, want any) error {
 	}
 
 	return nil
-}
-
-// escapeUnprintable escapes the characters of a JSON document that YAML does not allow literally.
-// They can only occur inside strings.
-func escapeUnprintable(data []byte) []byte {
-	escaped := make([]byte, 0, len(data))
-	for _, r := range string(data) {
-		if isUnprintable(r) {
-			escaped = fmt.Appendf(escaped, `\u%04x`, r)
-		} else {
-			escaped = utf8.AppendRune(escaped, r)
-		}
-	}
-	return escaped
-}
-
-// isUnprintable matches the characters that YAML requires to be escaped and encoding/json does not
-// escape: DEL, the C1 controls, the byte order mark and two noncharacters.
-func isUnprintable(r rune) bool {
-	isControl := r >= 0x7f && r <= 0x9f
-	return isControl || r == 0xfeff || r == 0xfffe || r == 0xffff
 }

@@ -211,6 +211,7 @@ func TestEncodeExternalRoundTrip(t *testing.T) {
 func FuzzEncodeExternal(f *testing.F) {
 	f.Add(`{"a": [1, 2.5, "x", null, {}]}`)
 	f.Add(`{"<<": {"a": 9223372036854775807}, "~": "\u007f\u0085"}`)
+	f.Add(`{"` + strings.Repeat("k", 1023) + `": {"` + strings.Repeat("<", 200) + `": 1, "<<": "\":"}}`)
 	f.Fuzz(func(t *testing.T, spec string) {
 		var value any
 		if err := utiljson.Unmarshal([]byte(spec), &value); err != nil {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/util/redact"
@@ -130,7 +129,7 @@ func (m masker) maskYAML(document string) string {
 		return document
 	}
 
-	marshal := yaml.Marshal
+	marshal := untrusted.MarshalYAML
 	if untrusted.IsTooDeep(value) {
 		marshal = json.Marshal
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
@@ -19,6 +18,7 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // Limits on the size of the TrainJob page. They do not apply to the JSON API.
@@ -220,7 +220,7 @@ func lastN[T any](all []T, n int) []T { return all[max(len(all)-n, 0):] }
 // specYAML returns the labels, annotations and spec of the TrainJob as YAML.
 func specYAML(record *history.Record) (string, error) {
 	job := record.Job
-	text, err := yaml.Marshal(struct {
+	text, err := untrusted.MarshalYAML(struct {
 		Labels      map[string]string `json:"labels,omitempty"`
 		Annotations map[string]string `json:"annotations,omitempty"`
 		Spec        any               `json:"spec"`
@@ -247,6 +247,6 @@ func renderJobSet(record *history.Record) (string, error) {
 		return "", err
 	}
 
-	text, err := yaml.Marshal(objects.JobSet.Spec)
+	text, err := untrusted.MarshalYAML(objects.JobSet.Spec)
 	return string(text), err
 }

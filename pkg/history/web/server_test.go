@@ -219,7 +219,7 @@ func countMarkup(t testing.TB, page string) map[string]int {
 func FuzzHTMLEscaping(f *testing.F) {
 	for _, text := range []string{
 		"plain", `<script>alert(1)</script>`, `"><img src=x onerror=alert(1)>`, `</title></svg><script>`, `' onclick='x`,
-		"{{.}}", "<!--", "]]>", "\x00</pre>", "javascript:alert(1)",
+		"{{.}}", "<!--", "]]>", "\x00</pre>", "javascript:alert(1)", "\x7f", "a\u0085\u009f\uffff",
 	} {
 		f.Add(text)
 	}
