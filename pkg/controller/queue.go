@@ -166,7 +166,9 @@ func (q *Queue) processNextWorkItem(ctx context.Context) bool {
 	case err == nil:
 	case errors.As(err, &reasonErr):
 		result = metrics.ResultPending
-		logger.V(2).Info("TrainJob cannot proceed, requeuing", "reason", reasonErr.Reason, "err", err)
+		if q.workqueue.NumRequeues(key) == 0 { // A TrainJob can wait for days.
+			logger.V(2).Info("TrainJob cannot proceed, retrying with backoff", "reason", reasonErr.Reason, "err", err)
+		}
 	case Classify(err) == Stale || ctx.Err() != nil:
 		result = metrics.ResultConflict
 		logger.V(4).Info("Cache is stale, requeuing", "err", err)

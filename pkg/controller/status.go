@@ -63,6 +63,7 @@ func (c *Config) WriteStatus(
 		return false, fmt.Errorf("failed to update TrainJob status: %w", WrapConflict(err))
 	}
 
+	logStatus(ctx, job, next, observed.Decision.Counted)
 	if !trainjob.IsFinished(job) {
 		c.recordRecovery(job, next, observed)
 		c.recordWarnings(job, next, observed)

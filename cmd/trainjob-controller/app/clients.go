@@ -19,8 +19,10 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/client-go/util/flowcontrol"
 	"k8s.io/component-base/version"
+	"k8s.io/klog/v2"
 	jobsetversioned "sigs.k8s.io/jobset/client-go/clientset/versioned"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/generated/clientset/versioned"
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
 	"github.com/trainjob/controller/pkg/util/undecodable"
@@ -106,7 +108,7 @@ func newClients(config *rest.Config, qps float32, burst int) (*clients, error) {
 	}, nil
 }
 
-// newRecorder returns a recorder that sends Events until ctx is canceled.
+// newRecorder returns a recorder that logs and sends Events until ctx is canceled.
 func newRecorder(ctx context.Context, client kubernetes.Interface) record.EventRecorder {
 	broadcaster := record.NewBroadcaster(record.WithContext(ctx), record.WithCorrelatorOptions(record.CorrelatorOptions{
 		// By default, the spam filter uses one token bucket per object and event type, so repeated warnings
@@ -116,6 +118,16 @@ func newRecorder(ctx context.Context, client kubernetes.Interface) record.EventR
 			return strings.Join([]string{object.Kind, object.Namespace, object.Name, string(object.UID), event.Type, event.Reason}, "/")
 		},
 	}))
+
+	// Some decisions, such as avoiding a node or ignoring a patch, are recorded only as Events.
+	if logger := klog.FromContext(ctx).V(3); logger.Enabled() {
+		broadcaster.StartEventWatcher(func(event *corev1.Event) {
+			if job := event.InvolvedObject; job.Kind == trainer.TrainJobKind {
+				logger.Info("Recorded event", "trainJob", klog.KRef(job.Namespace, job.Name), "reason", event.Reason,
+					"message", strings.Join(strings.Fields(event.Message), " "))
+			}
+		})
+	}
 
 	broadcaster.StartRecordingToSink(&corev1client.EventSinkImpl{Interface: client.CoreV1().Events("")})
 	return broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: name})

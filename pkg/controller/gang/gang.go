@@ -24,6 +24,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/dynamic/dynamicinformer"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
@@ -199,6 +200,9 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 
 	actual, err := client.Create(ctx, desired, metav1.CreateOptions{})
 	created := err == nil
+	if created {
+		klog.FromContext(ctx).V(2).Info("Created gang scheduling object", "kind", kind.Kind, "object", klog.KObj(actual))
+	}
 	if apierrors.IsAlreadyExists(err) {
 		actual, err = client.Get(ctx, name, metav1.GetOptions{})
 	}
@@ -247,6 +251,7 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 		return fmt.Errorf("failed to update %s %q: %w", kind.Kind, name, err)
 	}
 
+	klog.FromContext(ctx).V(2).Info("Updated gang scheduling object", "kind", kind.Kind, "object", klog.KObj(actual))
 	return nil
 }
 
@@ -273,6 +278,7 @@ func (m *Manager) ExcludeSucceeded(ctx context.Context, group *Object, succeeded
 		return fmt.Errorf("failed to resize PodGroup %q: %w", group.Name, err)
 	}
 
+	klog.FromContext(ctx).V(2).Info("Resized PodGroup", "object", klog.KObj(group), "count", size-succeeded)
 	return nil
 }
 
@@ -282,6 +288,9 @@ func (m *Manager) Delete(ctx context.Context, obj *Object) error {
 	err := m.resource(obj.Kind, obj.Namespace).Delete(ctx, obj.Name, options)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("failed to delete %s %q: %w", obj.Kind.Kind, obj.Name, err)
+	}
+	if err == nil {
+		klog.FromContext(ctx).Info("Deleted gang scheduling object", "kind", obj.Kind.Kind, "object", klog.KObj(obj))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -21,6 +22,11 @@ import (
 // executeAction performs an action. Writes use the observed resourceVersion as a precondition, and fail with a Stale
 // error if the object has changed.
 func (c *Controller) executeAction(ctx context.Context, o *observation, action action) error {
+	if action == actionNone {
+		return nil
+	}
+
+	ctx = controller.WithReason(ctx, actionReason(o, action))
 	switch action {
 	case actionCreate:
 		return c.createJobSet(ctx, o)
@@ -45,6 +51,30 @@ func (c *Controller) executeAction(ctx context.Context, o *observation, action a
 	}
 
 	return nil
+}
+
+// actionReason returns why an action is needed, for the log.
+func actionReason(o *observation, action action) string {
+	switch action {
+	case actionSuspend:
+		return trainer.ReasonSuspended
+	case actionResume:
+		return controller.EventResumed
+	case actionScale:
+		return "NumNodesChanged"
+	case actionApplyPatches:
+		return "RuntimePatchesChanged"
+	case actionRecreateJobs:
+		return "JobsOutdated"
+	}
+
+	switch {
+	case action != actionCreate || trainjob.NextAttemptTime(&o.job.Status) != nil:
+		return trainer.ReasonRestarting
+	case o.job.Status.StartTime != nil:
+		return "JobSetMissing"
+	}
+	return "Starting"
 }
 
 // createJobSet creates the supporting objects and the JobSet, and adds the JobSet to the observation.
@@ -105,6 +135,7 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	c.state.Update(job, func(s *jobState) {
 		s.jobSet = controller.Expectation{CreatedAt: c.Clock.Now(), Existed: true}
 	})
+	klog.FromContext(ctx).Info("Created JobSet", "attempt", trainjob.JobSetAttempt(js))
 	c.Metrics.JobSetCreated()
 
 	if job.Status.StartTime != nil && trainjob.NextAttemptTime(&job.Status) == nil {
@@ -123,6 +154,8 @@ func (c *Controller) setSuspend(ctx context.Context, js *jobset.JobSet, suspend 
 	if err != nil {
 		return fmt.Errorf("failed to set spec.suspend of JobSet %q to %t: %w", js.Name, suspend, err)
 	}
+
+	klog.FromContext(ctx).Info("Updated JobSet", "suspend", suspend)
 	return nil
 }
 
@@ -182,6 +215,7 @@ func (c *Controller) scale(ctx context.Context, o *observation) (*jobset.JobSet,
 		return nil, fmt.Errorf("failed to scale JobSet %q to %d pods: %w", js.Name, desired, err)
 	}
 
+	klog.FromContext(ctx).Info("Scaled JobSet", "count", desired)
 	c.Eventf(o.job, corev1.EventTypeNormal, controller.EventScaled, "Scaled from %d to %d pods", current, desired)
 	return scaled, nil
 }
@@ -202,6 +236,7 @@ func (c *Controller) applyPatches(ctx context.Context, o *observation) error {
 	if _, err := c.JobSetClient.JobsetV1alpha2().JobSets(live.Namespace).Update(ctx, updated, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("failed to update JobSet %q: %w", live.Name, err)
 	}
+	klog.FromContext(ctx).Info("Updated the pod templates of JobSet")
 
 	if fields := render.IgnoredChanges(o.job.Spec.RuntimePatches, live, objects.JobSet); len(fields) > 0 {
 		c.Eventf(o.job, corev1.EventTypeWarning, controller.EventPatchNotApplied,

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -71,6 +72,7 @@ func (c *Controller) getOrCreateWorkerHook(ctx context.Context, desired *corev1.
 		return nil, fmt.Errorf("failed to create ConfigMap %q: %w", desired.Name, err)
 	}
 
+	klog.FromContext(ctx).V(2).Info("Created or labeled the ConfigMap of the worker hook", "object", klog.KObj(desired))
 	return actual, nil
 }
 

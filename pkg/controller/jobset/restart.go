@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -110,6 +111,9 @@ func (c *Controller) deleteEndedJobSet(ctx context.Context, js *jobset.JobSet) e
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("failed to delete JobSet %q: %w", js.Name, err)
 	}
+	if err == nil {
+		klog.FromContext(ctx).Info("Deleted JobSet")
+	}
 	return nil
 }
 
@@ -126,6 +130,9 @@ func (c *Controller) deleteJobs(ctx context.Context, jobs []*podinfo.Job) error 
 		err := c.KubeClient.BatchV1().Jobs(job.Namespace).Delete(ctx, job.Name, options)
 		if err != nil && !apierrors.IsNotFound(err) {
 			return fmt.Errorf("failed to delete Job %q: %w", job.Name, err)
+		}
+		if err == nil {
+			klog.FromContext(ctx).Info("Deleted Job", "object", klog.KObj(job))
 		}
 	}
 	return nil
@@ -161,6 +168,7 @@ func (c *Controller) hideOldPodsFromDNS(ctx context.Context, o *observation) err
 		return fmt.Errorf("failed to update the selector of Service %q: %w", name, err)
 	}
 
+	klog.FromContext(ctx).V(2).Info("Removed old pods from Service", "object", klog.KRef(js.Namespace, name))
 	c.state.Update(o.job, func(s *jobState) { s.serviceRestrictedFor = js.UID })
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -59,6 +60,9 @@ func (c *Controller) ensureSupportingObjects(ctx context.Context, job *trainer.T
 	if err != nil && !apierrors.IsAlreadyExists(err) {
 		return fmt.Errorf("failed to create Secret %q: %w", secret.Name, err)
 	}
+	if err == nil {
+		klog.FromContext(ctx).V(2).Info("Created Secret", "object", klog.KObj(secret))
+	}
 
 	return nil
 }
@@ -71,6 +75,8 @@ func (c *Controller) ensureConfigMap(ctx context.Context, job *trainer.TrainJob,
 		var err error
 		if actual, err = client.Create(ctx, desired, metav1.CreateOptions{}); apierrors.IsAlreadyExists(err) {
 			actual, err = client.Get(ctx, desired.Name, metav1.GetOptions{})
+		} else if err == nil {
+			klog.FromContext(ctx).V(2).Info("Created ConfigMap", "object", klog.KObj(desired))
 		}
 		if err != nil {
 			return fmt.Errorf("failed to create ConfigMap %q: %w", desired.Name, err)
@@ -109,6 +115,7 @@ func (c *Controller) ensureConfigMap(ctx context.Context, job *trainer.TrainJob,
 		return fmt.Errorf("failed to update ConfigMap %q: %w", desired.Name, err)
 	}
 
+	klog.FromContext(ctx).V(2).Info("Updated ConfigMap", "object", klog.KObj(desired))
 	return nil
 }
 
@@ -132,6 +139,8 @@ func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) 
 	if o.created || !trainjob.JobSetActive(o.jobSet) || o.isBeingDeleted() || trainjob.AttemptEnded(&o.job.Status, o.jobSet) {
 		return nil
 	}
+
+	ctx = controller.WithReason(ctx, "SupportingObjectOutdated")
 
 	// The objects are independent, so a failure of one does not block the others.
 	serviceErr := c.hideOldPodsFromDNS(ctx, o)

@@ -77,6 +77,7 @@ func (c *Controller) syncFinished(ctx context.Context, o *observation) (time.Dur
 	requeueAfter, statusErr := c.updateStatus(ctx, o, nil)
 
 	// Clean up even if the status write failed.
+	ctx = controller.WithReason(ctx, "Finished")
 	gangErr := c.deleteGangResources(ctx, o)
 	podsErr := c.stopRemainingPods(ctx, o)
 

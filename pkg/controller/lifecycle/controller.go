@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/lru"
 	"k8s.io/utils/ptr"
@@ -100,7 +101,7 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 		return 0, nil
 	}
 	if js := c.Informers.JobSet(key); shouldDeleteJobSet(job, js) {
-		return 0, c.deleteJobSet(ctx, js)
+		return 0, c.deleteJobSet(ctx, js, job.Status.Reason)
 	}
 
 	now := c.Clock.Now()
@@ -175,7 +176,7 @@ func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob,
 	finished := *job
 	finished.Status = *next
 	if shouldDeleteJobSet(&finished, js) {
-		return c.deleteJobSet(ctx, js)
+		return c.deleteJobSet(ctx, js, next.Reason)
 	}
 	return nil
 }
@@ -219,7 +220,7 @@ func hasInactiveJob(js *jobset.JobSet) bool {
 }
 
 // deleteJobSet deletes a JobSet unless it has changed, because it may have finished. A change enqueues the TrainJob again.
-func (c *Controller) deleteJobSet(ctx context.Context, js *jobset.JobSet) error {
+func (c *Controller) deleteJobSet(ctx context.Context, js *jobset.JobSet, reason string) error {
 	if _, deleted := c.deletedJobSets.Get(js.UID); deleted {
 		return nil
 	}
@@ -228,6 +229,7 @@ func (c *Controller) deleteJobSet(ctx context.Context, js *jobset.JobSet) error 
 	switch {
 	case err == nil:
 		c.deletedJobSets.Add(js.UID, nil)
+		klog.FromContext(ctx).Info("Deleted JobSet", "reason", reason)
 	case !apierrors.IsNotFound(err):
 		return fmt.Errorf("failed to delete JobSet: %w", controller.WrapConflict(err))
 	}
@@ -289,6 +291,7 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Du
 		return 0, fmt.Errorf("failed to delete TrainJob: %w", controller.WrapConflict(err))
 	}
 
+	klog.FromContext(ctx).Info("Deleted TrainJob", "reason", controller.EventTTLExpired)
 	c.Metrics.TTLEnforced(c.Clock.Since(expiry))
 	c.Eventf(job, corev1.EventTypeNormal, controller.EventTTLExpired,
 		"Deleted the TrainJob %d seconds (ttlSecondsAfterFinished) after it finished", *trainjob.Limits(job).TTLSecondsAfterFinished)

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
@@ -160,7 +161,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 		return wait, nil
 	}
 
-	err := controller.WrapPermanentError(c.ensureSnapshot(ctx, job, cached))
+	err := controller.WrapPermanentError(c.ensureSnapshot(controller.WithReason(ctx, "SnapshotMissing"), job, cached))
 	if controller.NamespaceTerminating(err) {
 		c.state.Update(job, func(s *jobState) { s.namespaceTerminating = true })
 	}
@@ -222,6 +223,7 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 		return fmt.Errorf("failed to create ConfigMap %q: %w", snapshot.Name, err)
 	}
 
+	klog.FromContext(ctx).V(2).Info("Created runtime snapshot", "object", klog.KObj(snapshot))
 	c.Metrics.SnapshotCreated()
 	c.Eventf(job, corev1.EventTypeNormal, controller.EventSnapshotCreated, "Created snapshot %q of %s", snapshot.Name, describeRuntime(job))
 	return nil
@@ -300,6 +302,7 @@ func (c *Controller) adopt(ctx context.Context, job *trainer.TrainJob) error {
 		return fmt.Errorf("failed to label ConfigMap %q: %w", name, err)
 	}
 
+	klog.FromContext(ctx).V(2).Info("Adopted runtime snapshot", "object", klog.KObj(cm))
 	return nil
 }
 
