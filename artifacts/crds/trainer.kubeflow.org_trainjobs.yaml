@@ -3764,8 +3764,7 @@ spec:
                 - fieldPath: .numProcPerNode
                   message: 'spec.trainer.numProcPerNode is immutable: recreate the
                     TrainJob to change it'
-                  rule: '(has(self.numProcPerNode) ? self.numProcPerNode : -1) ==
-                    (has(oldSelf.numProcPerNode) ? oldSelf.numProcPerNode : -1)'
+                  rule: '!has(self.numProcPerNode) || self.numProcPerNode == oldSelf.?numProcPerNode.orValue(-1)'
                 - fieldPath: .env
                   message: 'spec.trainer.env is immutable: recreate the TrainJob to
                     change it'

@@ -238,6 +238,9 @@ type ModelInitializer struct {
 	SecretRef *corev1.LocalObjectReference `json:"secretRef,omitempty"`
 }
 
+// The rule for numProcPerNode allows its removal, which is the only way to repair a stored value that is not an integer,
+// such as Kubeflow Trainer v2.1's "auto". A rule that reads such a value rejects every update, even of a finalizer.
+
 // Trainer configures the `node` container of the trainer job.
 //
 // It is immutable. The CRD treats empty and absent values as equal, because Go clients drop empty
@@ -245,7 +248,7 @@ type ModelInitializer struct {
 // +kubebuilder:validation:XValidation:rule="(has(self.image) ? self.image : \"\") == (has(oldSelf.image) ? oldSelf.image : \"\")",message="spec.trainer.image is immutable: recreate the TrainJob to change it",fieldPath=".image"
 // +kubebuilder:validation:XValidation:rule="(has(self.command) ? self.command : []) == (has(oldSelf.command) ? oldSelf.command : [])",message="spec.trainer.command is immutable: recreate the TrainJob to change it",fieldPath=".command"
 // +kubebuilder:validation:XValidation:rule="(has(self.args) ? self.args : []) == (has(oldSelf.args) ? oldSelf.args : [])",message="spec.trainer.args is immutable: recreate the TrainJob to change it",fieldPath=".args"
-// +kubebuilder:validation:XValidation:rule="(has(self.numProcPerNode) ? self.numProcPerNode : -1) == (has(oldSelf.numProcPerNode) ? oldSelf.numProcPerNode : -1)",message="spec.trainer.numProcPerNode is immutable: recreate the TrainJob to change it",fieldPath=".numProcPerNode"
+// +kubebuilder:validation:XValidation:rule="!has(self.numProcPerNode) || self.numProcPerNode == oldSelf.?numProcPerNode.orValue(-1)",message="spec.trainer.numProcPerNode is immutable: recreate the TrainJob to change it",fieldPath=".numProcPerNode"
 // +kubebuilder:validation:XValidation:rule="(has(self.env) ? self.env : []).map(e, [e.name, has(e.value) ? e.value : \"\"]) == (has(oldSelf.env) ? oldSelf.env : []).map(e, [e.name, has(e.value) ? e.value : \"\"])",message="spec.trainer.env is immutable: recreate the TrainJob to change it",fieldPath=".env"
 // +kubebuilder:validation:XValidation:rule="has(self.resourcesPerNode) == has(oldSelf.resourcesPerNode)",message="spec.trainer.resourcesPerNode is immutable: recreate the TrainJob to add or remove it",fieldPath=".resourcesPerNode"
 // +kubebuilder:validation:XValidation:rule="(has(self.resourcesPerNode) && has(self.resourcesPerNode.claims) ? self.resourcesPerNode.claims : []).map(c, c.name) == (has(oldSelf.resourcesPerNode) && has(oldSelf.resourcesPerNode.claims) ? oldSelf.resourcesPerNode.claims : []).map(c, c.name)",message="spec.trainer.resourcesPerNode is immutable: recreate the TrainJob to change it",fieldPath=".resourcesPerNode"

@@ -47,6 +47,11 @@ var immutableFieldTests = map[string]immutableFieldTest{
 			`spec: {trainer: {resourcesPerNode: null}}`,
 			`spec: {trainer: {resourcesPerNode: {claims: [{name: c}]}}}`},
 		wantErr: "spec.trainer"},
+	"numProcPerNode": {
+		job:      `spec: {trainer: {numProcPerNode: 2}}`,
+		allowed:  []string{`spec: {trainer: {numProcPerNode: 2}}`, `spec: {trainer: {numProcPerNode: null}}`},
+		rejected: []string{`spec: {trainer: {numProcPerNode: 3}}`},
+		wantErr:  "spec.trainer.numProcPerNode"},
 	"resourceClaimsPerNode": {
 		job:     `spec: {trainer: {resourceClaimsPerNode: [{name: a, resourceClaimTemplateName: t}]}}`,
 		allowed: []string{`spec: {trainer: {resourceClaimsPerNode: [{name: a, resourceClaimTemplateName: t}]}}`},

@@ -58,7 +58,7 @@ var differences = []intendedDifference{
 		"Deletes finished TrainJobs."},
 	{[]string{"TrainJob.spec.initializer", "TrainJob.spec.trainer"}, "immutable rules",
 		"Immutability is checked semantically, because a full update from a Go client rewrites 0.5 as 500m. " +
-			"The webhook compares what CEL cannot: quantities and the details of environment variables."},
+			"The webhook compares what CEL cannot: quantities, the details of environment variables, and the removal of `numProcPerNode`."},
 	{[]string{"TrainJob.spec.initializer.dataset", "TrainJob.spec.initializer.model"}, "rules",
 		"The nested fields are also compared semantically, and STORAGE_URI can be set only once."},
 	{[]string{"TrainJob.spec.initializer.*.secretRef"}, "rules",
