@@ -152,6 +152,13 @@ func downgradeCRDs(t *testing.T) {
 			dropRules(properties, fields)
 		}
 		dropRules(schema, append(newSpecFields, newStatusFields...))
+
+		// Trainer v2.1 also accepted a string.
+		path := []string{"properties", "spec", "properties", "trainer"}
+		field, _, _ := unstructured.NestedMap(schema, path...)
+		field["properties"].(map[string]any)["numProcPerNode"] = map[string]any{"x-kubernetes-int-or-string": true}
+		dropRules(field, []string{"numProcPerNode"})
+		harness.Must(t, unstructured.SetNestedMap(schema, field, path...))
 	})
 }
 
@@ -208,12 +215,32 @@ func setUpTrainerV23(t *testing.T, shell harness.Shell) fixture {
 		f.setFinalizers(t, name, finalizers...)
 	}
 	f.createInvalidRuntime(t)
+	f.createTrainerV21Job(t, shell)
 	f.pods = map[string][]string{trainerv23.RunningJobName: podUIDs(waitForPods(t, f.namespace, trainerv23.RunningJobName, 2))}
 	waitForJobSetSuspended(t, f.namespace, trainerv23.QueuedJobName)
 	shell.Run(t, "kubectl apply -f - <<EOF\n"+failClosedWebhooks()+trainerDeployment()+"EOF\n")
 	shell.Run(t, "kubectl -n kubeflow-system rollout status deployment kubeflow-trainer-controller-manager --timeout=60s")
 	f.uids, f.since = f.currentUIDs(t), env.AuditPosition(t)
 	return f
+}
+
+// createTrainerV21Job creates the Complete TrainJob "old", which this project's types cannot decode.
+func (f fixture) createTrainerV21Job(t *testing.T, shell harness.Shell) {
+	t.Helper()
+	shell.Write(t, "old.yaml", `apiVersion: trainer.kubeflow.org/v1alpha1
+kind: TrainJob
+metadata: {name: old}
+spec: {runtimeRef: {name: torch}, trainer: {numProcPerNode: auto, args: ["\x7f"]}}`)
+	harness.Eventually(t, harness.Timeout, func() string { // CRD changes take effect asynchronously
+		if out, err := shell.Try(t, "kubectl create -f old.yaml -n "+f.namespace); err != nil {
+			return out
+		}
+		return ""
+	})
+
+	env.Kubectl(t, "patch", "trainjob", "old", "-n", f.namespace, "--subresource=status", "--type=merge", "-p",
+		`{"status":{"conditions":[{"type":"Complete","status":"True","reason":"AllJobsCompleted",`+
+			`"message":"","lastTransitionTime":"2020-01-01T00:00:00Z"}]}}`)
 }
 
 // updatesRejected reports whether the API server currently rejects TrainJob updates.
@@ -226,6 +253,7 @@ func (f fixture) updatesRejected(t *testing.T) bool {
 
 func TestMigrationGuide(t *testing.T) {
 	shell := env.NewShell(t)
+	shell.AddPlugin(t)
 	f := setUpTrainerV23(t, shell)
 	before := env.TrainJob(t, f.namespace, trainerv23.FinishedJobName)
 	if !f.updatesRejected(t) {
@@ -234,6 +262,7 @@ func TestMigrationGuide(t *testing.T) {
 	after := map[string]func(output string){
 		"1. Back up Trainer": func(output string) {
 			expectInOutput(t, output, f.namespace+"/"+trainerv23.QueuedJobName+" created", "deadline 36000s")
+			expectInOutput(t, output, "TrainJob "+f.namespace+"/old cannot be decoded") // The test ignores the advice to delete it.
 		},
 		"2. Stop Trainer": func(string) {
 			if !f.updatesRejected(t) {
@@ -262,6 +291,11 @@ func TestMigrationGuide(t *testing.T) {
 			f.expectSnapshot(t, trainerv23.QueuedJobName, true)
 			f.expectJobSetAndPodsUnchanged(t, trainerv23.RunningJobName)
 			f.expectPatchesHash(t, trainerv23.QueuedJobName)
+
+			expectReported(t, f.namespace, "TrainJob/old")
+			repair := harness.Commands(t, "troubleshooting/symptoms.md", "kubectl patch trainjob")
+			shell.Run(t, strings.Replace(repair, "NAME", "old -n "+f.namespace, 1))
+			expectReported(t, f.namespace)
 		},
 		"6. Verify the migration": func(output string) {
 			expectInOutput(t, output, "running-runtime-snapshot", "queued-runtime-snapshot", "Suspended")

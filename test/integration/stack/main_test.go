@@ -24,6 +24,7 @@ var env harness.Env
 func TestMain(m *testing.M) {
 	harness.SetParallelism(8)
 	os.Exit(harness.MainWithSetup(m, cluster.FullStack(), &env, func(ctx context.Context) error {
+		env.Flags = []string{"-v=4"} // for TestLog
 		return errors.Join(env.ServeLogs(ctx, fakeLog), env.StartController(ctx))
 	}))
 }
