@@ -63,7 +63,7 @@ func (c *Config) WriteStatus(
 		return false, fmt.Errorf("failed to update TrainJob status: %w", WrapConflict(err))
 	}
 
-	logStatus(ctx, job, next, observed.Decision.Counted)
+	logStatus(ctx, job, next, observed.Decision)
 	if !trainjob.IsFinished(job) {
 		c.recordRecovery(job, next, observed)
 		c.recordWarnings(job, next, observed)
