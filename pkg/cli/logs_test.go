@@ -89,7 +89,7 @@ func TestLogStreamOfLostPodIsClosed(t *testing.T) {
 		f := &follower{
 			logOptions: &logOptions{container: "node"},
 			job:        builders.TrainJob("a"),
-			streams:    map[string]*logStream{"lost": lost, "current": current},
+			streams:    map[streamKey]*logStream{{pod: "lost"}: lost, {pod: "current"}: current},
 		}
 
 		start := time.Now()

@@ -18,7 +18,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 

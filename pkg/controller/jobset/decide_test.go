@@ -78,7 +78,7 @@ func TestDecidePreemption(t *testing.T) {
 		want  action
 	}{
 		"a Job without a result is recreated":             {want: actionRecreateJobs},
-		"a failing Job is kept":                           {child: podinfo.Job{FailedAt: builders.Epoch}, want: actionNone},
+		"a failing Job is kept":                           {child: podinfo.Job{Failed: true}, want: actionNone},
 		"a Job that has met its success criteria is kept": {child: podinfo.Job{SuccessCriteriaMet: true}, want: actionNone},
 	} {
 		t.Run(name, func(t *testing.T) {
