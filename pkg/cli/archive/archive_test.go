@@ -58,10 +58,6 @@ func mustScan(t *testing.T, dir string) *Directory {
 	return d
 }
 
-func listFiles(d *Directory) []string {
-	return slices.DeleteFunc(d.paths(), func(name string) bool { return d.entries[name].info.IsDir() })
-}
-
 func TestSelection(t *testing.T) {
 	for name, tc := range map[string]struct{ script, dir, want string }{
 		"a pattern with a slash is anchored": {
@@ -91,6 +87,13 @@ func TestSelection(t *testing.T) {
 			dir:    "p",
 			want:   "train.py",
 		},
+		"the other rules of the repository apply in an ignored directory": {
+			script: `git init -q; printf 'experiments/\nsecrets.yaml\n/experiments/x/out' > .gitignore
+				mkdir -p experiments/x; cd experiments/x; files train.py secrets.yaml conf/secrets.yaml out/a`,
+			dir:  "experiments/x",
+			want: "train.py",
+		},
+		"an ignore file is not a regular file": {script: `mkfifo .gitignore; files a/b; ln -s /dev/zero a/.gitignore`, want: "a/b"},
 		"the ignore file overrides git": {
 			script: `git init -q; files docs/a; commit; echo '*.pkl' > .gitignore; printf '!vocab.pkl\ndocs' > .trainjobignore; files a.pkl vocab.pkl`,
 			want:   "vocab.pkl",
@@ -108,10 +111,116 @@ func TestSelection(t *testing.T) {
 		"a pattern does not match the directory itself": {script: `echo '.*' > .trainjobignore; files .a b`, want: "b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			files := listFiles(mustScan(t, filepath.Join(newProject(t, tc.script), tc.dir)))
+			files := mustScan(t, filepath.Join(newProject(t, tc.script), tc.dir)).List()
 			files = slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "ignore") })
 			if got := strings.Join(files, " "); got != tc.want {
 				t.Errorf("got files %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestCredentials(t *testing.T) {
+	const planted = `files train.py .ssh/id_ed25519 .aws/credentials .netrc .kube/config deploy.pem`
+	for name, tc := range map[string]struct{ script, want, withheld string }{
+		"untracked": {script: `git init -q; ` + planted, want: "train.py", withheld: ".aws/ .kube/ .netrc .ssh/ deploy.pem"},
+		"in the home directory": {
+			script:   `cd; echo data/ > .trainjobignore; files data/a; ` + planted,
+			want:     "train.py",
+			withheld: ".aws/ .kube/ .netrc .ssh/ deploy.pem",
+		},
+		"tracked": {
+			script:   `git init -q; files .root .config/app .env id_rsa id_rsa.pub; commit; files .config/token .env.local`,
+			want:     ".config/app .root id_rsa.pub",
+			withheld: ".config/token .env .env.local id_rsa",
+		},
+		"by content": {
+			script: `begin='-----BEGIN PRIVATE KEY-----'; printf '%s\nMIIE' "$begin" > deploy; printf '{"key": "%s\\nMIIE"}' "$begin" > sa.json
+				echo 'client-key-data: LS0tLS1C' > admin.conf; echo "HEADER = '$begin'" > parse.py`,
+			want:     "parse.py",
+			withheld: "admin.conf deploy sa.json",
+		},
+		"included": {
+			script: `printf '!ca.pem\n!.hydra/\n!.config/app' > .trainjobignore
+				files ca.pem .hydra/a/b .hydra/.token .hydra/tls.key .config/app .config/other/token`,
+			want:     ".config/app .hydra/a/b ca.pem",
+			withheld: ".config/other/ .hydra/.token .hydra/tls.key",
+		},
+		"what is ignored anyway is not named": {script: `printf '.cache\n*.pem' > .gitignore; files .cache/a a.pem .venv/pyvenv.cfg .DS_Store`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := mustScan(t, strings.TrimSpace(shell(t, newProject(t, ""), tc.script+"\npwd")))
+			if got := strings.Join(d.List(), " "); got != tc.want {
+				t.Errorf("got files %q, want %q", got, tc.want)
+			}
+			if got := strings.Join(d.Withheld, " "); got != tc.withheld {
+				t.Errorf("got withheld paths %q, want %q", got, tc.withheld)
+			}
+		})
+	}
+}
+
+func TestNothingIsExecuted(t *testing.T) {
+	for name, script := range map[string]string{
+		"promisor remote": `git sparse-checkout set --sparse-index a; git config index.sparse false
+			git config core.repositoryFormatVersion 1; git config extensions.partialClone origin; git config remote.origin.promisor true
+			git config remote.origin.url .; git config remote.origin.uploadpack "$run"; git config protocol.allow always
+			rm ".git/objects/$(git rev-parse HEAD:b | sed 's|..|&/|')"`,
+		"file system monitor":    `git config core.fsmonitor "$run"`,
+		"worktree configuration": `git config extensions.worktreeConfig true; git config --worktree core.fsmonitor "$run"`,
+		"filter":                 `echo '* filter=x' > .gitattributes; git config filter.x.clean "$run"; touch -t 197101010000 a/x`,
+		"hook":                   `printf '#!/bin/sh\n%s' "$run" > .git/hooks/post-index-change; chmod +x .git/hooks/*; touch -t 197101010000 a/x`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("GIT_NO_LAZY_FETCH", "0")
+			dir := newProject(t, `run="touch $HOME/executed; false"; git init -q nested; cd nested; files a/x; mkdir b; echo y > b/y; commit; `+script)
+			marker := filepath.Join(os.Getenv("HOME"), "executed")
+
+			for _, root := range []string{dir, filepath.Join(dir, "nested")} {
+				mustScan(t, root).Commit()
+				if exists(marker) {
+					t.Fatalf("scanning %s executed a command", root)
+				}
+			}
+
+			shell(t, dir, "cd nested; git ls-files || true; git status || true")
+			if !exists(marker) {
+				t.Error("git itself does not execute the command, so the test shows nothing")
+			}
+		})
+	}
+}
+
+func TestCommit(t *testing.T) {
+	const submodule = `git init -q "$HOME/lib"; (cd "$HOME/lib"; files x; commit); git -c protocol.file.allow=always submodule add ~/lib p/lib; commit; `
+	for name, tc := range map[string]struct{ options, script, want string }{
+		"clean":                     {want: "clean"},
+		"SHA-256":                   {options: "--object-format=sha256", want: "clean"},
+		"split index":               {script: "git update-index --split-index", want: "clean"},
+		"changes outside":           {script: "rm other; files new", want: "clean"},
+		"files that are not sent":   {script: "echo '*.log' > .gitignore; files p/a.log p/.netrc", want: "clean"},
+		"edited":                    {script: "echo 2 > p/a.py", want: "modified"},
+		"staged":                    {script: "echo 2 > p/a.py; git add .", want: "modified"},
+		"new":                       {script: "files p/b.py", want: "modified"},
+		"deleted":                   {script: "rm p/link", want: "modified"},
+		"submodule":                 {script: submodule, want: "clean"},
+		"edited submodule":          {script: submodule + "echo 2 > p/lib/x", want: "modified"},
+		"submodule at other commit": {script: submodule + "cd p/lib; files y; commit", want: "modified"},
+		"untracked directory":       {script: "git rm -rq --cached p; echo p > .gitignore; commit", want: "none"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := newProject(t, "git init -q "+tc.options+"; files other p/.root; echo 1 > p/a.py; ln -s a.py p/link; commit; "+tc.script)
+			d := mustScan(t, filepath.Join(dir, "p"))
+
+			want := ""
+			if tc.want != "none" {
+				want = strings.TrimSpace(shell(t, dir, "git rev-parse HEAD"))
+			}
+			if id, modified := d.Commit(); id != want || modified != (tc.want == "modified") {
+				t.Errorf("got commit %q and modified %t, want %q and %s", id, modified, want, tc.want)
+			}
+			if d.Contains(".root") != (tc.want != "none") {
+				t.Error("expected a hidden file to be selected only while it is tracked")
 			}
 		})
 	}
@@ -139,8 +248,9 @@ func TestSelectionMatchesGit(t *testing.T) {
 		}
 
 		want := strings.Split(strings.Trim(shell(t, dir, "git ls-files -z --cached --others --exclude-standard"), "\x00"), "\x00")
+		want = slices.DeleteFunc(want, isHidden)
 		slices.Sort(want)
-		if diff := cmp.Diff(want, listFiles(mustScan(t, dir))); diff != "" {
+		if diff := cmp.Diff(want, mustScan(t, dir).List()); diff != "" {
 			t.Errorf("unexpected files for %q (-git +got):\n%s", rules, diff)
 		}
 	}

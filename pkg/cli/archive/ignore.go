@@ -1,13 +1,17 @@
 package archive
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/git-pkgs/gitignore"
@@ -18,7 +22,9 @@ import (
 const IgnoreFile = ".trainjobignore"
 
 // defaultPatterns precede the patterns of IgnoreFile, which can negate them.
-const defaultPatterns = ".git\n.env\n__pycache__/\n.ipynb_checkpoints/\n"
+const defaultPatterns = ".git\n.DS_Store\n__pycache__/\n.ipynb_checkpoints/\n"
+
+const maxIgnoreFileBytes = 10 << 20
 
 // overrides holds the patterns that take precedence over git's.
 type overrides struct {
@@ -28,7 +34,7 @@ type overrides struct {
 }
 
 func loadOverrides(root string) (*overrides, error) {
-	patterns, err := os.ReadFile(filepath.Join(root, IgnoreFile))
+	patterns, err := readSmallFile(filepath.Join(root, IgnoreFile), maxIgnoreFileBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -56,74 +62,112 @@ func insertWithParents(paths sets.Set[string], name string) {
 	}
 }
 
-// repository holds the ignore rules of one git repository or submodule, or of a directory outside of any.
-type repository struct {
-	root    string
-	matcher *gitignore.Matcher
-	// tracked holds the files in git's index and their directories. Ignore rules do not apply to them.
-	tracked sets.Set[string]
-}
-
-func openRepository(ctx context.Context, root string) *repository {
-	r := &repository{root: root, matcher: gitignore.New(root), tracked: sets.New[string]()}
-
-	// In a worktree or a submodule, only git knows where the exclude file is.
-	if exclude := git(ctx, root, "rev-parse", "--path-format=absolute", "--git-path", "info/exclude"); exclude != "" && isRepository(root) {
-		r.matcher.AddFromFile(strings.TrimSpace(exclude), "")
-		r.matcher.AddFromFile(filepath.Join(root, ".gitignore"), "") // The last match wins.
+// readSmallFile returns the content of a regular file of up to limit bytes. It does not open a pipe or a device.
+func readSmallFile(file string, limit int64) ([]byte, error) {
+	info, err := os.Stat(file)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > limit {
+		return nil, fmt.Errorf("%s must be a regular file of at most %s", file, FormatSize(limit))
 	}
 
-	for name := range strings.SplitSeq(git(ctx, root, "ls-files", "-z"), "\x00") {
-		insertWithParents(r.tracked, name)
+	handle, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer handle.Close()
+
+	return io.ReadAll(io.LimitReader(handle, info.Size())) // A file in /proc has size zero, and reading it can block.
+}
+
+// repository holds the ignore rules of one git repository or submodule, or of a directory outside of any.
+type repository struct {
+	checkout
+	root    string
+	matcher *gitignore.Matcher
+}
+
+// ruleFile is a file with ignore rules, and the slash-separated directory of the repository in which they apply.
+type ruleFile struct {
+	path string
+	dir  string
+}
+
+// openRepository returns the rules that apply in dir, which is root or a directory below it.
+func openRepository(ctx context.Context, root, dir string) *repository {
+	r := &repository{root: root, matcher: gitignore.New("")}
+	if isRepository(root) {
+		r.checkout = readCheckout(ctx, root)
+	}
+
+	// The last match wins, so a directory's file follows those of its parents.
+	var files []ruleFile
+	for child := dir; child != root; child = filepath.Dir(child) {
+		files = slices.Insert(files, 0, r.ignoreFile(child))
+	}
+
+	excludeFile := cmp.Or(r.excludeFile, filepath.Join(root, ".git", "info", "exclude"))
+	files = slices.Insert(files, 0, ruleFile{path: globalExcludeFile(ctx)}, ruleFile{path: excludeFile}, r.ignoreFile(root))
+	for _, file := range files {
+		r.load(file)
+	}
+
+	if dir == root || !r.ignores(dir, fs.ModeDir) {
+		return r
+	}
+
+	// The user has selected an ignored directory. Drop the rules that exclude all of it, and keep the others.
+	r.matcher = gitignore.New("")
+	for _, file := range files {
+		for line := range bytes.Lines(file.read()) {
+			rule := gitignore.New("")
+			rule.AddPatterns(line, file.dir)
+			if file == r.ignoreFile(dir) || !rule.MatchPath(relative(root, dir), true) {
+				r.matcher.AddPatterns(line, file.dir)
+			}
+		}
 	}
 
 	return r
-}
-
-// git returns the output of a git command. It is empty if git is not installed or dir is not in a repository.
-func git(ctx context.Context, dir string, args ...string) string {
-	// core.fsmonitor names a command, which a downloaded repository must not be able to run.
-	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", dir, "-c", "core.fsmonitor="}, args...)...).Output()
-	if err != nil {
-		return ""
-	}
-
-	return string(out)
 }
 
 // findRepository returns the rules that apply in dir, which include those of its parents up to the repository's root.
 func findRepository(ctx context.Context, dir string) *repository {
-	var below []string
 	root := dir
 	for !isRepository(root) {
 		if root == filepath.Dir(root) {
-			return openRepository(ctx, dir)
+			return openRepository(ctx, dir, dir)
 		}
 
-		below = append([]string{root}, below...)
 		root = filepath.Dir(root)
 	}
 
-	r := openRepository(ctx, root)
-	for _, child := range below {
-		if r.ignores(child, fs.ModeDir) {
-			// The directory is not part of that repository, such as a project below a repository of dotfiles.
-			return openRepository(ctx, dir)
-		}
+	return openRepository(ctx, root, dir)
+}
 
-		r.loadIgnoreFile(child)
+func (r *repository) ignoreFile(dir string) ruleFile {
+	file := ruleFile{path: filepath.Join(dir, ".gitignore")}
+	if dir != r.root {
+		file.dir = relative(r.root, dir)
 	}
 
-	return r
+	return file
 }
 
-func (r *repository) loadIgnoreFile(dir string) {
-	r.matcher.AddFromFile(filepath.Join(dir, ".gitignore"), relative(r.root, dir))
+// read returns the rules. Like git, it treats a file that it cannot read as empty.
+func (f ruleFile) read() []byte {
+	rules, _ := readSmallFile(f.path, maxIgnoreFileBytes)
+	return rules
 }
 
+func (r *repository) load(file ruleFile) { r.matcher.AddPatterns(file.read(), file.dir) }
+
+func (r *repository) tracks(file string) bool { return r.tracked.Has(relative(r.root, file)) }
+
+// ignores reports whether git ignores a path. The rules do not apply to tracked files.
 func (r *repository) ignores(file string, mode fs.FileMode) bool {
-	name := relative(r.root, file)
-	return !r.tracked.Has(name) && r.matcher.MatchPath(name, mode.IsDir())
+	return !r.tracks(file) && r.matcher.MatchPath(relative(r.root, file), mode.IsDir())
 }
 
 var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)

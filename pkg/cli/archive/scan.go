@@ -25,21 +25,35 @@ type Directory struct {
 	Files int
 	// Warnings describes the links whose targets are not selected.
 	Warnings []string
+	// Withheld lists the paths that are omitted only because they can hold credentials. Directories end in a slash.
+	Withheld []string
 
 	root      string
 	overrides *overrides
 	entries   map[string]*entry // by slash-separated path below root
 	bytes     int64
+	// repositories starts with the one that contains root.
+	repositories []*repository
 }
 
 type entry struct {
 	info fs.FileInfo
 	// link is the target of a symbolic link.
 	link string
+	// repository contains the path. nested is set if the path is the root of another one.
+	repository *repository
+	nested     *repository
 }
 
-// Scan selects the files in dir that neither git nor IgnoreFile ignores. It does not read their content. It returns a
-// *TooLargeError if they exceed MaxBytes or MaxEntries.
+// scope holds what the rules for the content of a directory depend on.
+type scope struct {
+	repository *repository
+	// hidden is true within a hidden directory, unless IgnoreFile includes that directory.
+	hidden bool
+}
+
+// Scan selects the files in dir that neither git nor IgnoreFile ignores. Unless IgnoreFile includes them, it also omits
+// private keys, and hidden paths that git does not track. It returns a *TooLargeError if the files exceed MaxBytes or MaxEntries.
 func Scan(ctx context.Context, dir string) (*Directory, error) {
 	root, err := filepath.Abs(dir)
 	if err != nil {
@@ -61,10 +75,13 @@ func Scan(ctx context.Context, dir string) (*Directory, error) {
 		return nil, err
 	}
 
-	d := &Directory{root: root, overrides: overrides, entries: map[string]*entry{}}
-	if err := d.walk(ctx, root, findRepository(ctx, root)); err != nil {
+	repo := findRepository(ctx, root)
+	d := &Directory{root: root, overrides: overrides, entries: map[string]*entry{}, repositories: []*repository{repo}}
+	if err := d.walk(ctx, root, scope{repository: repo}); err != nil {
 		return nil, err
 	}
+
+	slices.Sort(d.Withheld)
 
 	if d.bytes > MaxBytes {
 		return nil, d.tooLarge(fmt.Sprintf("has %s, and the limit is %s", FormatSize(d.bytes), FormatSize(MaxBytes)))
@@ -85,7 +102,7 @@ func isHome(dir string) bool {
 }
 
 // walk adds the content of dir. It reads in batches, because a dataset can have millions of files in one directory.
-func (d *Directory) walk(ctx context.Context, dir string, repo *repository) error {
+func (d *Directory) walk(ctx context.Context, dir string, s scope) error {
 	handle, err := os.Open(dir)
 	if err != nil {
 		return unreadable(err)
@@ -102,7 +119,7 @@ func (d *Directory) walk(ctx context.Context, dir string, repo *repository) erro
 		}
 
 		for _, child := range children {
-			if err := d.add(ctx, filepath.Join(dir, child.Name()), child, repo); err != nil {
+			if err := d.add(ctx, filepath.Join(dir, child.Name()), child, s); err != nil {
 				return err
 			}
 		}
@@ -111,10 +128,40 @@ func (d *Directory) walk(ctx context.Context, dir string, repo *repository) erro
 	return ctx.Err()
 }
 
-// add adds a file, link or directory, unless it is ignored.
-func (d *Directory) add(ctx context.Context, file string, child fs.DirEntry, repo *repository) error {
-	isSpecial := child.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 // Reading a socket fails, and reading a pipe blocks.
-	if isSpecial || !d.selects(file, child.Type(), repo) {
+// add adds a file, link or directory, unless it is omitted.
+func (d *Directory) add(ctx context.Context, file string, child fs.DirEntry, s scope) error {
+	if child.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 { // Reading a socket fails, and reading a pipe blocks.
+		return nil
+	}
+
+	name := relative(d.root, file)
+	pattern := name
+	if child.IsDir() {
+		pattern += "/"
+	}
+
+	match := d.overrides.matcher.MatchDetail(pattern)
+	s.hidden = s.hidden || isHidden(file)
+
+	// The rules are in order of precedence.
+	switch {
+	case match.Ignored:
+		return nil
+	case match.Negate:
+		s.hidden = false
+		if child.IsDir() {
+			s.repository.unignore(file)
+		}
+	case child.IsDir() && isEnvironment(file):
+		return nil
+	case child.IsDir() && d.overrides.parents.Has(name):
+	case s.repository.ignores(file, child.Type()):
+		return nil
+	case s.hidden && !s.repository.tracks(file), child.Type().IsRegular() && holdsCredentials(file):
+		if base := child.Name(); base != IgnoreFile && base != ".gitignore" { // No program misses these.
+			d.Withheld = append(d.Withheld, pattern)
+		}
+
 		return nil
 	}
 
@@ -123,7 +170,13 @@ func (d *Directory) add(ctx context.Context, file string, child fs.DirEntry, rep
 		return unreadable(err)
 	}
 
-	d.entries[relative(d.root, file)] = &entry{info: info}
+	return d.insert(ctx, file, info, s)
+}
+
+// insert adds a selected path and, if it is a directory, its content.
+func (d *Directory) insert(ctx context.Context, file string, info fs.FileInfo, s scope) error {
+	e := &entry{info: info, repository: s.repository}
+	d.entries[relative(d.root, file)] = e
 	if len(d.entries) > MaxEntries {
 		return d.tooLarge(fmt.Sprintf("has more than %d files", MaxEntries))
 	}
@@ -133,38 +186,16 @@ func (d *Directory) add(ctx context.Context, file string, child fs.DirEntry, rep
 		d.Files++
 		d.bytes += info.Size()
 	case info.IsDir() && isRepository(file):
-		return d.walk(ctx, file, openRepository(ctx, file))
+		e.nested = openRepository(ctx, file, file)
+		d.repositories = append(d.repositories, e.nested)
+
+		return d.walk(ctx, file, scope{repository: e.nested, hidden: s.hidden})
 	case info.IsDir():
-		repo.loadIgnoreFile(file)
-		return d.walk(ctx, file, repo)
+		s.repository.load(s.repository.ignoreFile(file))
+		return d.walk(ctx, file, s)
 	}
 
 	return nil
-}
-
-// selects applies the ignore rules in order of precedence.
-func (d *Directory) selects(file string, mode fs.FileMode, repo *repository) bool {
-	name := relative(d.root, file)
-	if !mode.IsDir() {
-		if match := d.overrides.matcher.MatchDetail(name); match.Matched {
-			return !match.Ignored
-		}
-
-		return !repo.ignores(file, mode)
-	}
-
-	match := d.overrides.matcher.MatchDetail(name + "/")
-	switch {
-	case match.Ignored:
-		return false
-	case match.Negate:
-		repo.unignore(file)
-		return true
-	case isEnvironment(file):
-		return false
-	}
-
-	return d.overrides.parents.Has(name) || !repo.ignores(file, mode)
 }
 
 // resolveLinks makes the links to selected files relative. Other links keep their target, which may be on a volume of the
@@ -208,6 +239,11 @@ func (d *Directory) Contains(name string) bool {
 	}
 
 	return target == d.root || d.entries[relative(d.root, target)] != nil
+}
+
+// List returns the selected files and links in lexical order.
+func (d *Directory) List() []string {
+	return slices.DeleteFunc(d.paths(), func(name string) bool { return d.entries[name].info.IsDir() })
 }
 
 // paths returns the selected paths. A directory precedes its content.
