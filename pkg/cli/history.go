@@ -150,6 +150,7 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	}
 
 	o := record.Objects(now)
+	printSource(w, inspect.GetSource(o.Job))
 	printRecovery(w, inspect.NewStatus(o, record.EndTime(now)), now)
 	if w.err == nil {
 		w.err = printTimeline(out, inspect.NewTimeline(o, record.EndTime(now)))

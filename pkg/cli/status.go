@@ -90,6 +90,7 @@ func printFields(w *writer, s *inspect.Status, now time.Time) {
 		printField(w, "Runtime", formatRuntime(s.Runtime))
 	}
 
+	printSource(w, s.Source)
 	if q := s.Queue; q != nil {
 		admission := textIf(q.Admitted, ", admitted") + textIf(q.Cluster != "", " to cluster "+q.Cluster)
 		printField(w, "Queue", q.Name+admission+textIf(q.Message != "", ": "+q.Message))
@@ -199,6 +200,11 @@ func podsToPrint(pods []inspect.Pod) []inspect.Pod {
 	}
 
 	return slices.Concat(failed, waiting, healthy)[:maxPods]
+}
+
+func printSource(w *writer, source inspect.Source) {
+	printField(w, "Command", source.Command)
+	printField(w, "Commit", source.Revision())
 }
 
 // printField prints a labeled line of the status, unless text is empty.

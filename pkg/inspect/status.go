@@ -39,6 +39,8 @@ type Status struct {
 	Queue     *Queue       `json:"queue,omitempty"`
 	NumNodes  *int32       `json:"numNodes,omitempty"`
 	Restarts  int32        `json:"restarts"`
+	// Source describes the code of a TrainJob that "kubectl trainjob run" has created.
+	Source Source `json:"source,omitzero"`
 	// BackoffLimit is the effective backoff limit, which may be inherited from the runtime.
 	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 	// Hang is the worker hook's current diagnosis of a hang, if the caller has asked a pod for it.
@@ -167,6 +169,7 @@ func NewStatus(o *Objects, now time.Time) *Status {
 		Message:            job.Status.Message,
 		LastTransitionTime: job.Status.LastTransitionTime,
 		Terminating:        trainjob.IsBeingDeleted(job),
+		Source:             GetSource(job),
 		Queue:              o.Queue,
 		Runtime:            runtimeState(o),
 		NumNodes:           job.Status.Resources.NumNodes,

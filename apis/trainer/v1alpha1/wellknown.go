@@ -57,6 +57,18 @@ const (
 	AnnotationWorkerHook = "trainer.kubeflow.org/worker-hook"
 )
 
+// Annotations with which "kubectl trainjob run" records what a TrainJob runs. They are only displayed.
+const (
+	// AnnotationRunCommand holds the script or command and its arguments, as the user typed them.
+	AnnotationRunCommand = "trainer.kubeflow.org/run-command"
+
+	// AnnotationGitCommit holds the ID of the git commit of the uploaded directory.
+	AnnotationGitCommit = "trainer.kubeflow.org/git-commit"
+
+	// AnnotationGitModified is "true" if the uploaded files differ from that commit.
+	AnnotationGitModified = "trainer.kubeflow.org/git-modified"
+)
+
 // Names used by preflight checks (KEP-3416).
 const (
 	// AnnotationPreflightInherit is an annotation in a runtime's spec.template.metadata. If it is "true", the

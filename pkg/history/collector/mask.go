@@ -74,7 +74,8 @@ func (m masker) isSecretEntry(field, name, key, text string) bool {
 	}
 
 	if field == "annotations" {
-		return key == corev1.LastAppliedConfigAnnotation || redact.IsSecret(path.Base(key), text)
+		isOmitted := m.omitCommands && key == trainer.AnnotationRunCommand
+		return isOmitted || key == corev1.LastAppliedConfigAnnotation || redact.IsSecret(path.Base(key), text)
 	}
 
 	return false

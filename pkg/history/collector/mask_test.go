@@ -24,6 +24,7 @@ func jobWithSecrets() *trainer.TrainJob {
 		},
 	}))
 	job.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: "hunter2", "example.com/api-key": "hunter2"}
+	job.Annotations[trainer.AnnotationRunCommand] = "train.py --password hunter2"
 	return job
 }
 
@@ -80,6 +81,7 @@ func TestOmitCommands(t *testing.T) {
 	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{
 		Command: []string{"private"}, Args: []string{"private", "private"}, Env: []corev1.EnvVar{{Name: "EPOCHS", Value: "private"}},
 	}))
+	job.Annotations = map[string]string{trainer.AnnotationRunCommand: "train.py private"}
 	job.Spec.Initializer = &trainer.Initializer{Model: &trainer.ModelInitializer{Env: []corev1.EnvVar{{Name: "A", Value: "private"}}}}
 	const container = "{image: torch, args: [private], env: [{name: B, value: private}], livenessProbe: {exec: {command: [private]}}}"
 	cm := makeSnapshot(job, "kind: TrainingRuntime\nspec: {containers: ["+container+"]}")

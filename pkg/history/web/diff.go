@@ -10,6 +10,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/auth"
+	"github.com/trainjob/controller/pkg/inspect"
 )
 
 // maxDiffLines limits the number of diff lines per document.
@@ -71,6 +72,11 @@ func renderDiff(records []*history.Record) ([]byte, error) {
 	add("Restarts", a.Restarts, b.Restarts)
 	add("Queue time", formatSeconds(a.QueueSeconds), formatSeconds(b.QueueSeconds))
 	add("Run time", formatSeconds(a.RunSeconds), formatSeconds(b.RunSeconds))
+
+	if sourceA, sourceB := inspect.GetSource(a.Job), inspect.GetSource(b.Job); sourceA.Command != "" || sourceB.Command != "" {
+		add("Command", sourceA.Command, sourceB.Command)
+		add("Commit", sourceA.Revision(), sourceB.Revision())
+	}
 
 	metricsA := lastMetrics(a)
 	metricsB := lastMetrics(b)
