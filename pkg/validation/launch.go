@@ -51,6 +51,19 @@ var launchRules = []func(launch) string{
 
 // warnAboutCommand warns about the most severe problem of the training container's command.
 func (r *Review) warnAboutCommand(policy *trainer.MLPolicy, objects *render.Objects, node *corev1.Container) {
+	if problem := CommandProblem(policy, objects, node); problem != "" {
+		r.warn(trainerPath.Child("command"), "%s", problem)
+	}
+}
+
+// ArgumentProblem describes why a container's command line is divided into the wrong arguments, or returns "".
+func ArgumentProblem(container *corev1.Container) string {
+	return checkArguments(launch{command: inspectCommand(container)})
+}
+
+// CommandProblem describes the most severe problem that node's command would have in the rendered training pods, and its fix.
+// It returns "" if it finds none.
+func CommandProblem(policy *trainer.MLPolicy, objects *render.Objects, node *corev1.Container) string {
 	l := launch{
 		command:       inspectCommand(node),
 		framework:     framework.Name(policy),
@@ -62,10 +75,11 @@ func (r *Review) warnAboutCommand(policy *trainer.MLPolicy, objects *render.Obje
 
 	for _, rule := range launchRules {
 		if problem := rule(l); problem != "" {
-			r.warn(trainerPath.Child("command"), "%s", problem)
-			return
+			return problem
 		}
 	}
+
+	return ""
 }
 
 // checkArguments finds command lines that are divided into the wrong list items.
