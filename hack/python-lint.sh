@@ -8,7 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../pkg/workerhook"
 ruff() { ../../hack/tool.sh ruff "$@"; }
 
 export RUFF_NO_CACHE=true
-files=(--config ruff.toml . ../cli/launch)
+files=(--config ruff.toml . ../cli/launch ../cli/transfer)
 if [[ ${1:-} == --fix ]]; then
   ruff format "${files[@]}"
   ruff check --fix "${files[@]}"

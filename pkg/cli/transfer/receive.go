@@ -1,0 +1,273 @@
+package transfer
+
+import (
+	"archive/tar"
+	"crypto/rand"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+//go:embed send.py
+var sendScript string
+
+// Command returns the command that sends source, which is relative to dir. It exits when its standard input is closed.
+func Command(dir, source string) []string {
+	return []string{"python3", "-I", "-S", "-c", sendScript, dir, source} // -I keeps the user's modules out of the script.
+}
+
+// ErrIncomplete indicates that the stream ended early or was corrupted.
+var ErrIncomplete = errors.New("the transfer is incomplete")
+
+// The keys of the global PAX headers that send.py writes.
+const (
+	keyTotal   = "TRAINJOB.total"   // the number of bytes to expect
+	keyDigest  = "TRAINJOB.sha256"  // the digest of the preceding file
+	keyWarning = "TRAINJOB.warning" // a message for the user
+	keyFailed  = "TRAINJOB.failed"  // why a path, such as the preceding file, cannot be copied
+	keyError   = "TRAINJOB.error"   // why nothing can be copied
+	keyEnd     = "TRAINJOB.end"
+)
+
+// Progress counts what has been received. TotalBytes is the sender's estimate.
+type Progress struct {
+	Files      int
+	Bytes      int64
+	TotalBytes int64
+}
+
+// Destination is the local path of a copy.
+type Destination struct {
+	// dir is a directory that the user has named, and name is the copy's name in it, or ".".
+	dir  string
+	name string
+}
+
+// NewDestination resolves dest as cp does: if it is a directory or ends in a separator, the copy of source is created in it.
+func NewDestination(source, dest string) (Destination, error) {
+	info, err := os.Stat(dest)
+	isDir := err == nil && info.IsDir()
+	if isDir || strings.HasSuffix(filepath.ToSlash(dest), "/") {
+		name := path.Base(source)
+		if !filepath.IsLocal(name) {
+			name = "."
+		}
+
+		return Destination{dir: dest, name: name}, nil
+	}
+
+	info, err = os.Lstat(dest)
+	isSpecial := err == nil && !info.Mode().IsRegular()
+	if dest == "" || isSpecial {
+		return Destination{}, fmt.Errorf("invalid destination %q: must be a regular file, a directory or a new path", dest)
+	}
+
+	return Destination{dir: filepath.Dir(dest), name: filepath.Base(dest)}, nil
+}
+
+// String returns the path of the copy.
+func (d Destination) String() string { return filepath.Join(d.dir, d.name) }
+
+// receiver holds the state of one transfer.
+type receiver struct {
+	archive  *tar.Reader
+	dest     Destination
+	root     *os.Root
+	progress Progress
+	failures int
+	// open holds the directory of the last entry and its parents. None of them is a link.
+	open       []string
+	onProgress func(Progress)
+	warn       func(string)
+}
+
+// Receive writes the output of Command to dest and nowhere else, with constant memory. A file replaces an existing one only
+// after its digest has been verified. Receive calls warn for each path that it skips, and returns an error if one of them is
+// a file or a directory. The error wraps ErrIncomplete if another attempt may succeed.
+func Receive(stream io.Reader, dest Destination, onProgress func(Progress), warn func(string)) (Progress, error) {
+	r := &receiver{archive: tar.NewReader(stream), dest: dest, onProgress: onProgress, warn: warn}
+	err := r.receive()
+	if r.root != nil {
+		r.root.Close()
+	}
+
+	if err == nil && r.failures > 0 {
+		err = fmt.Errorf("failed to copy %d of the paths: see the warnings above", r.failures)
+	}
+
+	return r.progress, err
+}
+
+func (r *receiver) receive() error {
+	for {
+		header, err := r.archive.Next()
+		if err != nil {
+			return fmt.Errorf("%w: %v", ErrIncomplete, err)
+		}
+
+		switch message := header.PAXRecords; {
+		case header.Typeflag != tar.TypeXGlobalHeader:
+			if err := r.receiveEntry(header); err != nil {
+				return err
+			}
+		case message[keyEnd] != "":
+			return nil
+		case message[keyError] != "":
+			return errors.New(message[keyError])
+		case message[keyFailed] != "":
+			r.fail(message[keyFailed])
+		case message[keyWarning] != "":
+			r.warn(message[keyWarning])
+		case message[keyTotal] != "":
+			r.progress.TotalBytes, _ = strconv.ParseInt(message[keyTotal], 10, 64) // It is only displayed.
+		}
+	}
+}
+
+func (r *receiver) fail(reason string) {
+	r.failures++
+	r.warn(reason)
+}
+
+func (r *receiver) receiveEntry(header *tar.Header) error {
+	name := strings.TrimSuffix(header.Name, "/")
+	if err := r.enter(name); err != nil {
+		return err
+	}
+
+	target := filepath.Join(r.dest.name, name)
+	switch header.Typeflag {
+	case tar.TypeDir:
+		r.open = append(r.open, name)
+		return r.createDirectory(target)
+	case tar.TypeReg:
+		return r.receiveFile(target, header)
+	case tar.TypeSymlink:
+		return r.createLink(target, name, header.Linkname)
+	}
+
+	return fmt.Errorf("the pod sent %q with the unsupported type %q", name, header.Typeflag)
+}
+
+// enter verifies that an entry is the first one, or is in a directory that has been received. So no path leads through a link.
+func (r *receiver) enter(name string) (err error) {
+	if r.root == nil && name == "." {
+		if err := os.MkdirAll(r.dest.dir, 0o777); err != nil {
+			return err
+		}
+
+		r.root, err = os.OpenRoot(r.dest.dir)
+
+		return err
+	}
+
+	for len(r.open) > 0 && r.open[len(r.open)-1] != path.Dir(name) {
+		r.open = r.open[:len(r.open)-1]
+	}
+
+	hasOtherSeparator := filepath.ToSlash(name) != name
+	if len(r.open) == 0 || name == "." || name != path.Clean(name) || !filepath.IsLocal(name) || hasOtherSeparator {
+		return fmt.Errorf("the pod sent the path %q, which is not a valid path in %s", name, r.dest)
+	}
+
+	return nil
+}
+
+func (r *receiver) createDirectory(target string) error {
+	info, err := r.root.Lstat(target)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return r.root.Mkdir(target, 0o777)
+	case err == nil && !info.IsDir():
+		return fmt.Errorf("%s exists and is not a directory: remove it, or choose another destination", filepath.Join(r.dest.dir, target))
+	}
+
+	return err
+}
+
+// createLink skips a link that leads out of the copy, because the user's next command would follow it.
+func (r *receiver) createLink(target, name, link string) error {
+	link = path.Clean(link) // Then ".." cannot follow another link.
+	isAbsolute := path.IsAbs(link) || filepath.VolumeName(link) != "" || filepath.ToSlash(link) != link
+	if name == "." || isAbsolute || !filepath.IsLocal(path.Join(path.Dir(name), link)) {
+		r.warn(fmt.Sprintf("%s is a link to %s, which is outside of the copy, and was skipped", name, link))
+		return nil
+	}
+
+	temporary := temporaryName(target)
+	if err := r.root.Symlink(filepath.FromSlash(link), temporary); err != nil {
+		r.warn(fmt.Sprintf("%s is a link, and was skipped: %v", name, err)) // Windows requires a privilege.
+		return nil
+	}
+	defer r.remove(temporary)
+
+	return r.replace(temporary, target)
+}
+
+func (r *receiver) receiveFile(target string, header *tar.Header) error {
+	temporary := temporaryName(target)
+	file, err := r.root.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fs.FileMode(header.Mode&0o111|0o666))
+	if err != nil {
+		return fmt.Errorf("failed to create %s: %w", filepath.Join(r.dest.dir, target), err)
+	}
+	defer r.remove(temporary)
+
+	digest := sha256.New()
+	_, err = io.Copy(io.MultiWriter(file, digest), r)
+	if err := errors.Join(err, file.Close()); err != nil {
+		return err
+	}
+
+	trailer, err := r.archive.Next()
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %v", ErrIncomplete, err)
+	case trailer.PAXRecords[keyFailed] != "":
+		r.fail(trailer.PAXRecords[keyFailed])
+		return nil
+	case trailer.PAXRecords[keyDigest] != hex.EncodeToString(digest.Sum(nil)):
+		return fmt.Errorf("%w: %s has the wrong digest", ErrIncomplete, target)
+	}
+
+	r.progress.Files++
+
+	return r.replace(temporary, target)
+}
+
+// Read reads the content of the current file, and reports the progress.
+func (r *receiver) Read(p []byte) (int, error) {
+	n, err := r.archive.Read(p)
+	r.progress.Bytes += int64(n)
+	r.onProgress(r.progress)
+
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = fmt.Errorf("%w: %v", ErrIncomplete, err)
+	}
+
+	return n, err
+}
+
+// replace renames a file or link. It replaces a link instead of following it, and never replaces a directory.
+func (r *receiver) replace(temporary, target string) error {
+	if info, err := r.root.Lstat(target); err == nil && info.IsDir() {
+		return fmt.Errorf("%s is a directory: remove it, or choose another destination", filepath.Join(r.dest.dir, target))
+	}
+
+	return r.root.Rename(temporary, target)
+}
+
+// remove removes a temporary file, unless it has been renamed.
+func (r *receiver) remove(temporary string) { _ = r.root.Remove(temporary) }
+
+func temporaryName(target string) string {
+	return filepath.Join(filepath.Dir(target), ".trainjob-cp-"+rand.Text())
+}

@@ -1,0 +1,131 @@
+# Run by kubectl trainjob cp: writes a file or a directory to standard output as a tar archive.
+import hashlib
+import os
+import signal
+import stat
+import sys
+import tarfile
+
+CHUNK_BYTES = 1 << 20
+TIMEOUT_SECONDS = 600
+
+
+def write(data):
+    signal.alarm(TIMEOUT_SECONDS)  # Ends the process if the client has disappeared without closing its connection.
+    sys.stdout.buffer.write(data)
+    signal.alarm(0)
+
+
+def send_message(kind, value):
+    write(tarfile.TarInfo.create_pax_global_header({f"TRAINJOB.{kind}": str(value)}))
+    sys.stdout.buffer.flush()
+
+
+def send_header(name, kind, **fields):
+    header = tarfile.TarInfo(name)
+    header.type = kind
+    for field, value in fields.items():
+        setattr(header, field, value)
+    write(header.tobuf(tarfile.PAX_FORMAT))
+
+
+def read_chunks(file, size):
+    """Yields exactly size bytes. If the file has become shorter, the rest is zeros."""
+    file.seek(0)
+    while size:
+        chunk = file.read(min(size, CHUNK_BYTES)) or bytes(min(size, CHUNK_BYTES))
+        size -= len(chunk)
+        yield chunk
+
+
+def send_file(file, name):
+    before = os.fstat(file.fileno())
+    send_header(name, tarfile.REGTYPE, size=before.st_size, mode=stat.S_IMODE(before.st_mode))
+    sent = hashlib.sha256()
+    for chunk in read_chunks(file, before.st_size):
+        sent.update(chunk)
+        write(chunk)
+    write(bytes(-before.st_size % tarfile.BLOCKSIZE))
+
+    after = os.fstat(file.fileno())
+    if (after.st_size, after.st_mtime_ns) == (before.st_size, before.st_mtime_ns):
+        send_message("sha256", sent.hexdigest())
+        return
+
+    # The start of a log is useful. A mixture of two checkpoints is not.
+    current = hashlib.sha256()
+    for chunk in read_chunks(file, before.st_size):
+        current.update(chunk)
+    if after.st_size < before.st_size or current.digest() != sent.digest():
+        send_message("failed", f"{file.name} changed while it was copied")
+    else:
+        send_message("sha256", sent.hexdigest())
+        send_message("warning", f"{file.name} is still being written, so the copy can lack its end")
+
+
+def walk(path, name, info, on_error):
+    """Yields the path, the name in the archive and the status of path and of everything below it."""
+    yield path, name, info
+    try:
+        children = sorted(os.listdir(path)) if stat.S_ISDIR(info.st_mode) else []
+    except OSError as error:
+        on_error(error)
+        return
+
+    for child in children:
+        child_path = os.path.join(path, child)
+        try:
+            if child != ".trainjob":
+                yield from walk(child_path, os.path.normpath(os.path.join(name, child)), os.lstat(child_path), on_error)
+        except OSError as error:
+            on_error(error)
+
+
+def report(error):
+    if not isinstance(error, FileNotFoundError):  # A running program deletes its old checkpoints.
+        send_message("failed", describe(error))
+
+
+def describe(error):
+    return f"user {os.getuid()} cannot read {error.filename}: {error.strerror}"
+
+
+def describe_missing(path):
+    parent = os.path.dirname(os.path.normpath(path))
+    while parent and not os.path.isdir(parent):
+        parent = os.path.dirname(parent)
+    names = sorted(name for name in os.listdir(parent or ".") if not name.startswith("."))
+    listing = ", ".join(names[:20]) + (", ..." if len(names) > 20 else "")
+    return f"{path} not found: {os.path.abspath(parent)} contains {listing or 'no files'}"
+
+
+def send(directory, source):
+    try:
+        os.chdir(directory)
+        top = os.stat(source)
+    except OSError as error:
+        send_message("error", describe_missing(error.filename) if isinstance(error, FileNotFoundError) else describe(error))
+        return
+
+    send_message("total", sum(info.st_size for _, _, info in walk(source, ".", top, lambda _: None) if stat.S_ISREG(info.st_mode)))
+    for path, name, info in walk(source, ".", top, report):
+        try:
+            if stat.S_ISDIR(info.st_mode):
+                send_header(name, tarfile.DIRTYPE)
+            elif stat.S_ISLNK(info.st_mode):
+                send_header(name, tarfile.SYMTYPE, linkname=os.readlink(path))
+            elif stat.S_ISREG(info.st_mode):
+                with open(path, "rb", buffering=0) as file:
+                    send_file(file, name)
+            else:
+                send_message("failed" if name == "." else "warning", f"{path} is not a regular file, and was skipped")
+        except (FileNotFoundError, PermissionError) as error:
+            report(error)
+    send_message("end", "true")
+
+
+send(*sys.argv[1:])
+
+# A container runtime can drop the output that is in transit when a process exits. The client closes standard input.
+signal.alarm(TIMEOUT_SECONDS)
+sys.stdin.read()

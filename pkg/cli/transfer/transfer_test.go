@@ -1,0 +1,259 @@
+//go:build unix
+
+package transfer
+
+import (
+	"archive/tar"
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+func shell(t *testing.T, dir, script string) string {
+	t.Helper()
+
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Dir = dir
+
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+
+	return strings.Join(strings.Fields(string(out)), " ")
+}
+
+// send returns the output of the real script.
+func send(t *testing.T, dir, source string) io.Reader {
+	t.Helper()
+
+	command := Command(dir, source)
+	if _, err := exec.LookPath(command[0]); err != nil {
+		t.Skip("install python3")
+	}
+
+	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+	cmd.Dir = dir
+	cmd.Stderr = t.Output()
+
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cmd.Wait() })
+
+	return stdout
+}
+
+// receive returns the warnings. onProgress can be nil.
+func receive(stream io.Reader, source, dest string, onProgress func(Progress)) (string, error) {
+	destination, err := NewDestination(source, dest)
+	if err != nil {
+		return "", err
+	}
+	if onProgress == nil {
+		onProgress = func(Progress) {}
+	}
+
+	var warnings strings.Builder
+	_, err = Receive(stream, destination, onProgress, func(text string) { fmt.Fprintln(&warnings, text) })
+
+	return warnings.String(), err
+}
+
+func TestCopy(t *testing.T) {
+	remote := t.TempDir()
+	shell(t, remote, `mkdir -p out/a/empty .trainjob; echo 1 > out/a/x; echo 2 > out/b; chmod 700 out/b; ln -s a/x out/last; ln -s /etc out/etc
+		mkfifo out/pipe; echo 'raise Exception' > tarfile.py`)
+
+	for _, tc := range []struct{ source, dest, check, want, err string }{
+		{source: "out/b", dest: ".", check: "cat b; test -x b", want: "2"},
+		{source: "out/b", dest: "old", check: "cat old", want: "2"},
+		{source: "out/b", dest: "new/", check: "cat new/b", want: "2"},
+		{source: "out/last", dest: "new", check: "test ! -L new; cat new", want: "1"},
+		{source: "out/", dest: ".", check: "find out | sort; readlink out/last", want: "out out/a out/a/empty out/a/x out/b out/last a/x"},
+		{source: "out/a", dest: "new", check: "ls new", want: "empty x"},
+		{source: ".", dest: ".", check: "ls -A", want: "old out tarfile.py"},
+		{source: "out/a/..", dest: ".", check: "ls", want: "a b last old"},
+		{source: "out", dest: "old", err: "is not a directory"},
+		{source: "out/b", dest: "/dev/null", err: "invalid destination"},
+		{source: "out/pipe", dest: ".", err: "failed to copy 1"},
+		{source: "out/c/d", dest: "new/", check: "ls", want: "old", err: "out/c/d not found: " + remote + "/out contains a, b, etc"},
+	} {
+		t.Run(tc.source+" to "+tc.dest, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			shell(t, ".", "echo old > old")
+
+			_, err := receive(send(t, remote, tc.source), tc.source, tc.dest, nil)
+			if (err == nil) != (tc.err == "") || !strings.Contains(fmt.Sprint(err), tc.err) {
+				t.Errorf("got error %v, want %q", err, tc.err)
+			}
+			if got := shell(t, ".", tc.check); got != tc.want {
+				t.Errorf("%s: got %q, want %q", tc.check, got, tc.want)
+			}
+		})
+	}
+}
+
+func TestDamagedStream(t *testing.T) {
+	remote := t.TempDir()
+	shell(t, remote, "seq 500 > a; seq 500 > b")
+	stream, err := io.ReadAll(send(t, remote, "."))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	streams := [][]byte{bytes.Replace(stream, []byte("\n250\n"), []byte("\n052\n"), 1)}
+	for end := 0; end <= len(stream)-512; end += 256 {
+		streams = append(streams, stream[:end])
+	}
+
+	for _, damaged := range streams {
+		local := t.TempDir()
+		if err := os.WriteFile(filepath.Join(local, "a"), []byte("old"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		if _, err := receive(bytes.NewReader(damaged), ".", local, nil); !errors.Is(err, ErrIncomplete) {
+			t.Errorf("got error %v for %d bytes, want ErrIncomplete", err, len(damaged))
+		}
+
+		files, _ := os.ReadDir(local)
+		for _, file := range files {
+			got, _ := os.ReadFile(filepath.Join(local, file.Name()))
+			if want, err := os.ReadFile(filepath.Join(remote, file.Name())); err != nil || !bytes.Equal(got, want) && string(got) != "old" {
+				t.Errorf("%d bytes left the damaged file %s", len(damaged), file.Name())
+			}
+		}
+	}
+}
+
+func TestChangingFile(t *testing.T) {
+	for change, want := range map[string]struct{ warning, files string }{
+		"echo 1 >> a":                   {warning: "is still being written", files: "a b"},
+		"echo 1 1<> a":                  {warning: "changed while it was copied", files: "b"},
+		": > a":                         {warning: "changed while it was copied", files: "b"},
+		"echo 1 > new; mv new a; rm b;": {files: "a"},
+	} {
+		remote, local := t.TempDir(), t.TempDir()
+		shell(t, remote, "head -c 4000000 /dev/zero > a; touch -t 200001010000 a b")
+
+		// The sender is blocked on the pipe.
+		script := change
+		warnings, err := receive(send(t, remote, "."), ".", local, func(Progress) {
+			if script != "" {
+				shell(t, remote, script)
+				script = ""
+			}
+		})
+
+		files := shell(t, local, "ls -A")
+		if files != want.files || !strings.Contains(warnings, want.warning) || (err != nil) != (files == "b") {
+			t.Errorf("%s: got files %q, warnings %q and error %v, want %+v", change, files, warnings, err, want)
+		}
+	}
+}
+
+func TestConstantMemory(t *testing.T) {
+	const size = 64 << 20
+
+	remote := t.TempDir()
+	shell(t, remote, fmt.Sprintf("head -c %d /dev/zero > a", size))
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	if _, err := receive(send(t, remote, "a"), "a", t.TempDir(), nil); err != nil {
+		t.Fatal(err)
+	}
+
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > size/16 {
+		t.Errorf("allocated %d bytes for a file of %d", allocated, size)
+	}
+}
+
+// hostileStream returns a well-formed stream with entries such as "dir/", "file", "link->target" and "hardlink=>target".
+func hostileStream(t *testing.T, entries string) io.Reader {
+	var stream bytes.Buffer
+	archive := tar.NewWriter(&stream)
+	write := func(header tar.Header) {
+		if err := archive.WriteHeader(&header); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for entry := range strings.FieldsSeq(entries) {
+		if name, target, found := strings.Cut(entry, "->"); found {
+			write(tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target})
+		} else if name, target, found := strings.Cut(entry, "=>"); found {
+			write(tar.Header{Typeflag: tar.TypeLink, Name: name, Linkname: target})
+		} else if strings.HasSuffix(entry, "/") {
+			write(tar.Header{Typeflag: tar.TypeDir, Name: entry})
+		} else {
+			write(tar.Header{Typeflag: tar.TypeReg, Name: entry, Mode: 0o6777})
+			write(tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{keyDigest: fmt.Sprintf("%x", sha256.Sum256(nil))}})
+		}
+	}
+
+	write(tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{keyEnd: "true"}})
+
+	return &stream
+}
+
+func TestHostileStream(t *testing.T) {
+	for entries, isRejected := range map[string]bool{
+		"./ ../victim":                      true,
+		"./ ../../victim":                   true,
+		"./ TOP/victim":                     true,
+		"./ a/ a/../../victim":              true,
+		"./ ../ ../victim":                  true,
+		"victim":                            true,
+		". victim":                          true,
+		"./ .":                              true,
+		"./ up->.. up/victim":               true,
+		"./ up->TOP up/victim":              true,
+		"./ here->. here/ here/up->..":      true,
+		"./ parent/ parent/victim":          true,
+		"./ parent/victim":                  true,
+		"./ hard=>../victim":                true,
+		"./ a/ a->. a/up->..":               true,
+		".->.. victim":                      true,
+		"./ here->. up->here/..":            false,
+		"./ a/ a/up->.. a/top->up/../..":    false,
+		"./ link->../victim link":           false,
+		"./ existing":                       false,
+		"./ a/ a/setuid a/link->TOP/victim": false,
+	} {
+		t.Run(entries, func(t *testing.T) {
+			top := t.TempDir()
+			shell(t, top, "mkdir -p dest/out; echo 1 > victim; echo 2 > dest/victim; cd dest/out; ln -s .. parent; ln -s ../victim existing")
+
+			_, err := receive(hostileStream(t, strings.ReplaceAll(entries, "TOP", top)), "out", filepath.Join(top, "dest"), nil)
+			if (err != nil) != isRejected {
+				t.Errorf("got error %v, want rejection: %t", err, isRejected)
+			}
+
+			if got := shell(t, top, "ls -A . dest; cat victim dest/victim; find . -type f -perm -4000"); got != ".: dest victim dest: out victim 1 2" {
+				t.Errorf("unexpected files: %s", got)
+			}
+
+			out, _ := filepath.EvalSymlinks(filepath.Join(top, "dest/out"))
+			for link := range strings.FieldsSeq(shell(t, out, "find . -type l ! -name parent ! -name existing")) {
+				if target, _ := filepath.EvalSymlinks(filepath.Join(out, link)); !strings.HasPrefix(target, out) {
+					t.Errorf("%s leads to %s", link, target)
+				}
+			}
+		})
+	}
+}
