@@ -154,7 +154,8 @@ func newRerunCommand(parent *options) *cobra.Command {
 		Use:   "rerun NAME...",
 		Short: "Create a new TrainJob from an existing one",
 		Long: `Create a new TrainJob with the spec of an existing one and the current version of its runtime.
-Code that the run command has uploaded is copied.
+Code that the run command has uploaded is copied. With --workdir CLAIM, the copy gets a new directory.
+With --workdir CLAIM:DIR, it continues in the same one.
 
 Fields that are managed by other controllers are not copied. These include owner references,
 finalizers, spec fields set by Kueue, and prefixed labels and annotations (for example, from
@@ -209,9 +210,15 @@ func (o *rerunOptions) rerun(ctx context.Context, c *cluster, old string) error 
 			source.SecretName = generateSecretName(newJob)
 		}
 
+		workdir := renewWrapper(newJob)
 		secret := newCodeSecret(newJob, code)
 		created, err := o.create(ctx, c, newJob, secret)
 		if err == nil {
+			if workdir != nil {
+				c.warnIfWorkdirInUse(ctx, workdir, created.Name)
+				printField(o.stderr, "Directory", workdir.String())
+			}
+
 			return o.printCreated(created, secret)
 		}
 
@@ -240,6 +247,7 @@ func copyForRerun(old *trainer.TrainJob, keep []string) (*trainer.TrainJob, []st
 	delete(job.Annotations, corev1.LastAppliedConfigAnnotation)
 
 	kept := sets.New(keep...).Insert(kueueKeyPrefixes...)
+	kept.Insert(trainer.AnnotationRunCommand, trainer.AnnotationGitCommit, trainer.AnnotationGitModified)
 	omitted := sets.New[string]()
 	for _, values := range []map[string]string{job.Labels, job.Annotations} {
 		for key := range values {

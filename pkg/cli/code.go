@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -19,10 +20,10 @@ import (
 
 // The runtime patch of the run command, and its volumes.
 const (
-	codeManager    = "trainer.kubeflow.org/run"
-	codeVolume     = "trainjob-code"
-	packagesVolume = "trainjob-packages"
-	archiveVolume  = "trainjob-archive"
+	codeManager       = "trainer.kubeflow.org/run"
+	codeVolume        = "trainjob-code"
+	archiveVolume     = "trainjob-archive"
+	claimVolumePrefix = "trainjob-claim-"
 )
 
 // codeSecretType identifies the Secrets that hold an archive.
@@ -39,8 +40,6 @@ func addCodePatch(job *trainer.TrainJob, replicatedJob string) *trainer.PodSpecP
 		Template: &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: pod}}},
 	}
 
-	// The manifest may have been exported from an earlier run.
-	job.Spec.RuntimePatches = slices.DeleteFunc(job.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool { return p.Manager == codeManager })
 	job.Spec.RuntimePatches = append(job.Spec.RuntimePatches, trainer.RuntimePatch{
 		Manager: codeManager,
 		TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
@@ -51,8 +50,28 @@ func addCodePatch(job *trainer.TrainJob, replicatedJob string) *trainer.PodSpecP
 	return pod
 }
 
+func removeCodePatch(job *trainer.TrainJob) {
+	job.Spec.RuntimePatches = slices.DeleteFunc(job.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool { return p.Manager == codeManager })
+}
+
 func mountEmptyDir(pod *trainer.PodSpecPatch, name, path string) {
 	mount(pod, corev1.VolumeMount{Name: name, MountPath: path}, corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}})
+}
+
+// mountClaim adds a mount of a claim to the patch of a pod that has the given volumes.
+func mountClaim(pod *trainer.PodSpecPatch, volumes []corev1.Volume, claim string, target corev1.VolumeMount) {
+	// A pod that has two volumes for one claim does not start.
+	for _, volume := range slices.Concat(volumes, pod.Volumes) {
+		if source := volume.PersistentVolumeClaim; source != nil && source.ClaimName == claim {
+			target.Name = volume.Name
+			pod.Containers[0].VolumeMounts = append(pod.Containers[0].VolumeMounts, target)
+
+			return
+		}
+	}
+
+	target.Name = fmt.Sprintf("%s%08x", claimVolumePrefix, crc32.ChecksumIEEE([]byte(claim))) // The claim's name can be too long.
+	mount(pod, target, corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim}})
 }
 
 func mountArchive(pod *trainer.PodSpecPatch, job *trainer.TrainJob) {

@@ -119,6 +119,7 @@ The plugin uses your kubeconfig credentials and reports any permissions that you
 		newLogsCommand(o),
 		newStatusCommand(o),
 		newStacksCommand(o),
+		newCopyCommand(o),
 		newRenderCommand(o),
 		newSuspendCommand(o),
 		newResumeCommand(o),

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 
 	corev1 "k8s.io/api/core/v1"
@@ -22,7 +23,17 @@ const (
 
 // exec runs a command in the training container of a pod, and returns its standard output.
 func (c *cluster) exec(ctx context.Context, pod string, command []string) ([]byte, error) {
-	options := &corev1.PodExecOptions{Container: trainer.ContainerNode, Command: command, Stdout: true, Stderr: true}
+	stdout := &truncatingBuffer{limit: maxStdoutBytes}
+	if err := c.stream(ctx, pod, command, nil, stdout); err != nil {
+		return nil, err
+	}
+
+	return stdout.data.Bytes(), nil
+}
+
+// stream is like exec, but connects the command to streams. stdin can be nil.
+func (c *cluster) stream(ctx context.Context, pod string, command []string, stdin io.Reader, stdout io.Writer) error {
+	options := &corev1.PodExecOptions{Container: trainer.ContainerNode, Command: command, Stdin: stdin != nil, Stdout: true, Stderr: true}
 	url := c.core.CoreV1().RESTClient().Post().
 		Namespace(c.namespace).Resource("pods").Name(pod).SubResource("exec").
 		VersionedParams(options, scheme.ParameterCodec).URL()
@@ -30,26 +41,25 @@ func (c *cluster) exec(ctx context.Context, pod string, command []string) ([]byt
 	// Like kubectl, prefer WebSockets and fall back to SPDY.
 	webSocket, err := remotecommand.NewWebSocketExecutor(c.config, http.MethodGet, url.String())
 	if err != nil {
-		return nil, err
+		return err
 	}
 
 	spdy, err := remotecommand.NewSPDYExecutor(c.config, http.MethodPost, url)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
 	executor, err := remotecommand.NewFallbackExecutor(webSocket, spdy, func(err error) bool {
 		return httpstream.IsUpgradeFailure(err) || httpstream.IsHTTPSProxyError(err)
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	stdout := &truncatingBuffer{limit: maxStdoutBytes}
 	stderr := &truncatingBuffer{limit: maxStderrBytes}
 	result := make(chan error, 1)
 	go func() {
-		result <- executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdout: stdout, Stderr: stderr})
+		result <- executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdin: stdin, Stdout: stdout, Stderr: stderr})
 	}()
 
 	select {
@@ -59,12 +69,12 @@ func (c *cluster) exec(ctx context.Context, pod string, command []string) ([]byt
 
 	switch {
 	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
+		return context.Cause(ctx)
 	case err != nil && stderr.data.Len() > 0:
-		return nil, fmt.Errorf("%w: %s", err, &stderr.data)
+		return fmt.Errorf("%w: %s", err, &stderr.data)
 	}
 
-	return stdout.data.Bytes(), err
+	return err
 }
 
 // truncatingBuffer discards everything after the first limit bytes.

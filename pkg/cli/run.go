@@ -7,18 +7,22 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/archive"
 	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/cli/registry"
+	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // failedLogLines is enough for the tracebacks of several workers and the report that torchrun prints after them.
@@ -31,6 +35,7 @@ type runOptions struct {
 	dir          string
 	file         string
 	runtime      string
+	workdir      string
 	requirements string
 	registry     string
 	platform     string
@@ -44,14 +49,21 @@ func newRunCommand(parent *options) *cobra.Command {
 		Short: "Run the code in a directory as a TrainJob",
 		Long: `Run the code in the current directory as a TrainJob, without building an image.
 
-The command uploads the files that .gitignore and .trainjobignore do not exclude. A script or a
-module is started with torchrun in a PyTorch runtime, and with python -u in other runtimes.
-Any other command runs as given.
+The command uploads the files that .gitignore and .trainjobignore do not exclude, except for private
+keys and untracked hidden files. A script or a module is started with torchrun in a PyTorch runtime,
+and with python -u in other runtimes. Any other command, such as python train.py, runs as typed, once
+in each pod. A single quoted command line is passed to a shell.
+
+With --workdir, all pods and attempts run in one directory of a PersistentVolumeClaim, which keeps
+what the program writes. Without it, the files in the working directory are lost with the pod.
 
 It then prints the log of pod 0 and each change of state. The exit code is 0 only if the TrainJob
 completes. Ctrl-C detaches with exit code 130, and the TrainJob continues.`,
 		Example: `  # Train on two nodes with eight GPUs each
-  kubectl trainjob run --nodes 2 --gpus 8 --volume datasets:/data -- train.py --lr 3e-4
+  kubectl trainjob run --nodes 2 --gpus 8 --workdir results --volume datasets:/data -- train.py --lr 3e-4
+
+  # Run new code in the directory of the TrainJob gpt-x7k2p, which has its checkpoints
+  kubectl trainjob run --workdir results:gpt-x7k2p -- train.py
 
   # Install packages, run a module, and do not wait
   kubectl trainjob run --requirements requirements.txt --detach -- -m project.train
@@ -74,7 +86,9 @@ completes. Ctrl-C detaches with exit code 130, and the TrainJob continues.`,
 	flags.StringVarP(&o.file, "filename", "f", "", "File with a TrainJob that specifies other fields, or - for standard input.")
 	flags.StringVar(&o.runtime, "runtime", "",
 		"TrainingRuntime or, if none has the name, ClusterTrainingRuntime. Defaults to torch-distributed.")
-	flags.StringVar(&o.requirements, "requirements", "", "Requirements file that pip installs in each pod before training starts.")
+	flags.StringVar(&o.workdir, "workdir", os.Getenv(workdirEnv), "Working directory on a PersistentVolumeClaim, as CLAIM or CLAIM:DIR. "+
+		"DIR defaults to the name of the TrainJob, and the flag to $"+workdirEnv+".")
+	flags.StringVar(&o.requirements, "requirements", "", "Requirements file that pip installs before training starts.")
 	flags.StringVar(&o.registry, "registry", "", "Repository to push the image to, with the code as a layer. Required above 1 MiB compressed.")
 	flags.StringVar(&o.platform, "platform", "linux/amd64", "Platform of the nodes, for --registry with a multi-platform image.")
 	flags.BoolVarP(&o.detach, "detach", "d", false, "If true, exit after creating the TrainJob.")
@@ -95,7 +109,7 @@ func (o *runOptions) run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	program := launch.Parse(args)
+	program := launch.Parse(args, o.isFile)
 	directory, code, err := o.pack(ctx, &program)
 	if _, ok := errors.AsType[*archive.TooLargeError](err); ok {
 		return fmt.Errorf("%w\nList what training does not need in %s, and mount datasets with --volume. "+
@@ -114,7 +128,10 @@ func (o *runOptions) run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	job.Spec.Trainer.Command = launch.Wrapper(o.requirements)
+	o.warnAboutLaunchScripts(c, p, directory)
+	recordSource(job, args, directory)
+
+	job.Spec.Trainer.Command = launch.Settings{Workdir: p.workdir, Requirements: o.requirements, Image: p.node().Image}.Wrapper()
 	job.Spec.Trainer.Args = launch.EscapeAll(p.command)
 	if o.registry != "" {
 		if err := o.pushImage(ctx, p, code); err != nil {
@@ -128,7 +145,7 @@ func (o *runOptions) run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	o.printSummary(p, directory.Files, len(code))
+	o.printSummary(p, directory, len(code))
 
 	attach := !o.detach && o.dryRun == dryRunNone
 	if !attach || o.printer.format() != "" {
@@ -153,14 +170,13 @@ func (o *runOptions) pack(ctx context.Context, program *launch.Program) (*archiv
 		fmt.Fprintln(o.ErrOut, "Warning:", warning)
 	}
 
+	o.printWithheld(directory.Withheld)
+
 	switch {
 	case program.Script != "":
 		program.Script, err = o.findFile(directory, "script", program.Script)
-	case program.Module != "": // It can be installed in the image.
-	case strings.HasPrefix(program.Args[0], "./"):
-		_, err = o.findFile(directory, "script", program.Args[0])
-	case strings.HasPrefix(program.Args[0], "-"):
-		err = fmt.Errorf("invalid command %q: must be a script, -m MODULE or a command; put the flags of run before --", program.Args[0])
+	case program.RunsAsTyped(): // A module can be installed in the image.
+		err = o.checkCommand(directory, *program)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -183,6 +199,30 @@ func (o *runOptions) pack(ctx context.Context, program *launch.Program) (*archiv
 	return directory, code, err
 }
 
+// recordSource sets the annotations that describe what the TrainJob runs.
+func recordSource(job *trainer.TrainJob, args []string, directory *archive.Directory) {
+	metav1.SetMetaDataAnnotation(&job.ObjectMeta, trainer.AnnotationRunCommand, textutil.Truncate(launch.Quote(args), inspect.MaxCommandBytes))
+
+	// The manifest may have been exported from an earlier run.
+	delete(job.Annotations, trainer.AnnotationGitCommit)
+	delete(job.Annotations, trainer.AnnotationGitModified)
+	if commit, modified := directory.Commit(); commit != "" {
+		job.Annotations[trainer.AnnotationGitCommit] = commit
+		job.Annotations[trainer.AnnotationGitModified] = strconv.FormatBool(modified)
+	}
+}
+
+// isFile reports whether a path, which is absolute or relative to the directory, is a regular file.
+func (o *runOptions) isFile(file string) bool {
+	if !filepath.IsAbs(file) {
+		file = filepath.Join(o.dir, file)
+	}
+
+	info, err := os.Stat(file)
+
+	return err == nil && info.Mode().IsRegular()
+}
+
 // findFile returns the relative path of a file in the archive.
 func (o *runOptions) findFile(directory *archive.Directory, noun, file string) (string, error) {
 	dir, err := filepath.Abs(o.dir)
@@ -197,6 +237,10 @@ func (o *runOptions) findFile(directory *archive.Directory, noun, file string) (
 
 	if _, err := os.Stat(absolute); err != nil {
 		return "", fmt.Errorf("%s %q not found in %s: check the path, or select another directory with --dir", noun, file, dir)
+	}
+
+	if !o.isFile(absolute) {
+		return "", fmt.Errorf("%s %q is not a regular file: name a file in the directory", noun, file)
 	}
 
 	name, err := filepath.Rel(dir, absolute)
@@ -245,35 +289,6 @@ func (o *runOptions) pushImage(ctx context.Context, p *plan, code []byte) error 
 	fmt.Fprintln(o.ErrOut, "Pushed", image.Reference())
 
 	return nil
-}
-
-// printSummary prints what the command has decided for the user.
-func (o *runOptions) printSummary(p *plan, files, bytes int) {
-	verb := "Uploaded"
-	if o.dryRun != dryRunNone {
-		verb = "Would upload"
-	}
-
-	o.stderr.printf("%s %s (%s) for trainjob/%s\n", verb, pluralize(files, "file"), archive.FormatSize(int64(bytes)), p.job.Name)
-	o.stderr.printf("Command: %s\n", launch.Quote(p.command))
-
-	limits := trainjob.Limits(trainjob.WithRunPolicy(p.job, p.runtime.Spec.RunPolicy))
-	if limit := limits.BackoffLimit; limit != nil {
-		o.stderr.printf("Retries: %d (raise with --retries)\n", *limit)
-	} else {
-		o.stderr.printf("Retries: as in the runtime's Jobs and failurePolicy\n")
-	}
-
-	if ttl := limits.TTLSecondsAfterFinished; ttl != nil && o.flags.ttl != ttlNever {
-		o.stderr.printf("TTL:     %s after it finishes (change with --ttl)\n", formatSeconds(int64(*ttl)))
-	}
-
-	hasStorage := slices.ContainsFunc(slices.Concat(p.pod.Volumes, p.patch.Volumes), func(volume corev1.Volume) bool {
-		return volume.PersistentVolumeClaim != nil || volume.NFS != nil
-	})
-	if !hasStorage {
-		o.stderr.printf("Files that the program writes to its directory are lost with the pod. To keep results, write them to a --volume.\n")
-	}
 }
 
 // attach follows the TrainJob to its result.

@@ -241,9 +241,8 @@ func setEnv(settings *trainer.Trainer, env corev1.EnvVar) {
 	settings.Env = append(settings.Env, env)
 }
 
-// mountClaims adds the claims of --volume to a patch of the training pods.
-func (f *jobFlags) mountClaims(pod *trainer.PodSpecPatch) error {
-	volumes := map[string]string{} // A pod that has two volumes for one claim does not start.
+// mountClaims adds the claims of --volume to the patch of training pods that have the given volumes.
+func (f *jobFlags) mountClaims(pod *trainer.PodSpecPatch, volumes []corev1.Volume) error {
 	for _, arg := range f.volumes {
 		claim, target, _ := strings.Cut(arg, ":")
 		target, readOnly := strings.CutSuffix(target, ":ro")
@@ -251,15 +250,17 @@ func (f *jobFlags) mountClaims(pod *trainer.PodSpecPatch) error {
 			return fmt.Errorf("invalid --volume value %q: must be CLAIM:PATH or CLAIM:PATH:ro, with an absolute path", arg)
 		}
 
-		if volumes[claim] == "" {
-			volumes[claim] = fmt.Sprintf("trainjob-claim-%d", len(volumes))
-			source := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim}}
-			pod.Volumes = append(pod.Volumes, corev1.Volume{Name: volumes[claim], VolumeSource: source})
+		target = path.Clean(target)
+		isReserved := isBelow(target, launch.RootDir) && !isBelow(target, launch.CodeDir)
+		if target == "/" || target == launch.RootDir || isReserved {
+			return fmt.Errorf("invalid --volume value %q: %s is reserved; to run in a directory of the claim, use --workdir %s", arg, target, claim)
 		}
 
-		node := &pod.Containers[0]
-		node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: volumes[claim], MountPath: target, ReadOnly: readOnly})
+		mountClaim(pod, volumes, claim, corev1.VolumeMount{MountPath: target, ReadOnly: readOnly})
 	}
 
 	return nil
 }
+
+// isBelow reports whether a path in a container is inside of dir.
+func isBelow(file, dir string) bool { return strings.HasPrefix(path.Clean(file), dir+"/") }

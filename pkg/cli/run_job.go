@@ -43,8 +43,13 @@ var errMultiKueue = errors.New("MultiKueue is not supported, because it does not
 type plan struct {
 	job     *trainer.TrainJob
 	runtime *runtimesnapshot.Runtime
+	program launch.Program
 	// command is what the container runs once the code is unpacked.
 	command []string
+	// workdir is nil if each pod has its own directory.
+	workdir *launch.Workdir
+	// objects is the rendered TrainJob, without patch.
+	objects *render.Objects
 	// pod is the rendered spec of the training pods, without patch.
 	pod *corev1.PodSpec
 	// patch is the part of the TrainJob that mounts the code and the claims.
@@ -53,7 +58,12 @@ type plan struct {
 
 // newPlan returns a TrainJob that runs the program directly, so that validation sees the user's command.
 func (o *runOptions) newPlan(ctx context.Context, c *cluster, job *trainer.TrainJob, program launch.Program) (*plan, error) {
-	runtime, err := o.resolveRuntime(ctx, c, job)
+	workdir, err := launch.ParseWorkdir(o.workdir, job.Name)
+	if err != nil {
+		return nil, err
+	}
+
+	runtime, err := c.resolveRuntime(ctx, job, o.runtime)
 	if err != nil {
 		return nil, err
 	}
@@ -62,40 +72,51 @@ func (o *runOptions) newPlan(ctx context.Context, c *cluster, job *trainer.Train
 		return nil, err
 	}
 
-	p := &plan{job: job, runtime: runtime, command: program.Command(framework.Name(runtime.Spec.MLPolicy))}
-	job.Spec.Trainer.Command = launch.EscapeAll(p.command[:1])
-	job.Spec.Trainer.Args = launch.EscapeAll(p.command[1:])
+	p := &plan{job: job, runtime: runtime, program: program, workdir: workdir}
+	p.command = program.Command(framework.Name(runtime.Spec.MLPolicy))
+	job.Spec.Trainer.Command = p.command[:1]
+	job.Spec.Trainer.Args = p.command[1:]
 	o.applyDefaults(job, &runtime.Spec)
+	removeCodePatch(job) // The manifest may have been exported from an earlier run.
 
-	objects, err := render.Render(job, render.FromSnapshot(runtime))
+	p.objects, p.pod, err = renderTrainingPod(job, runtime)
 	if err != nil {
 		return nil, err
 	}
 
-	if framework.FindNodeContainer(&objects.JobSet.Spec, objects.TrainerJob) == nil {
-		return nil, fmt.Errorf("runtime %s has no trainer job with a container named %s: select another one with --runtime",
-			runtime.Metadata.Name, trainer.ContainerNode)
-	}
-
-	p.pod = &framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob).Template.Spec.Template.Spec
-	p.patch = addCodePatch(job, objects.TrainerJob)
-
-	mountEmptyDir(p.patch, codeVolume, launch.CodeDir)
-	if o.requirements != "" {
-		mountEmptyDir(p.patch, packagesVolume, launch.PackagesDir)
+	p.patch = addCodePatch(job, p.objects.TrainerJob)
+	if workdir != nil {
+		mountClaim(p.patch, p.pod.Volumes, workdir.Claim, corev1.VolumeMount{MountPath: launch.ClaimDir})
+	} else {
+		mountEmptyDir(p.patch, codeVolume, launch.CodeDir)
 	}
 	if o.registry == "" {
 		mountArchive(p.patch, job)
 	}
 
-	return p, o.flags.mountClaims(p.patch)
+	return p, o.flags.mountClaims(p.patch, p.pod.Volumes)
+}
+
+// renderTrainingPod renders a TrainJob. It also returns the spec of the training pods, which has a training container.
+func renderTrainingPod(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (*render.Objects, *corev1.PodSpec, error) {
+	objects, err := render.Render(job, render.FromSnapshot(runtime))
+	if err != nil {
+		return nil, nil, err
+	}
+
+	if framework.FindNodeContainer(&objects.JobSet.Spec, objects.TrainerJob) == nil {
+		return nil, nil, fmt.Errorf("runtime %s has no trainer job with a container named %s: select another one with --runtime",
+			runtime.Metadata.Name, trainer.ContainerNode)
+	}
+
+	return objects, &framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob).Template.Spec.Template.Spec, nil
 }
 
 // newJob returns the TrainJob of --filename, or an empty one, with the flags applied.
 func (o *runOptions) newJob(c *cluster) (*trainer.TrainJob, error) {
 	job := &trainer.TrainJob{}
 	if o.file != "" {
-		if err := o.readTemplate(job); err != nil {
+		if err := o.readTemplate(o.file, job); err != nil {
 			return nil, err
 		}
 	}
@@ -128,9 +149,9 @@ func (o *runOptions) newJob(c *cluster) (*trainer.TrainJob, error) {
 }
 
 // readTemplate reads the TrainJob of --filename. Unlike in other commands, it needs neither a name nor a runtime.
-func (o *runOptions) readTemplate(job *trainer.TrainJob) error {
+func (o *options) readTemplate(file string, job *trainer.TrainJob) error {
 	var count int
-	err := o.readDocuments(o.file, func(_ string, document []byte) error {
+	err := o.readDocuments(file, func(_ string, document []byte) error {
 		var typeMeta *metav1.TypeMeta
 		if err := yaml.Unmarshal(document, &typeMeta); err != nil || typeMeta == nil {
 			return err
@@ -148,7 +169,7 @@ func (o *runOptions) readTemplate(job *trainer.TrainJob) error {
 		return nil
 	})
 	if err == nil && count != 1 {
-		return fmt.Errorf("%s has %d TrainJobs: it must have exactly one", o.file, count)
+		return fmt.Errorf("%s has %d TrainJobs: it must have exactly one", file, count)
 	}
 
 	return err
@@ -165,14 +186,14 @@ func generateName(text string) string {
 	return cmp.Or(prefix, "run") + "-" + rand.String(5)
 }
 
-// resolveRuntime returns the TrainJob's runtime. Unless --filename specifies it, it also sets spec.runtimeRef.
-func (o *runOptions) resolveRuntime(ctx context.Context, c *cluster, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
+// resolveRuntime returns the TrainJob's runtime. If it has none, or name is not "", it also sets spec.runtimeRef.
+func (c *cluster) resolveRuntime(ctx context.Context, job *trainer.TrainJob, name string) (*runtimesnapshot.Runtime, error) {
 	getRuntime := func(id objectID) (*runtimesnapshot.Runtime, error) { return c.getRuntime(ctx, id) }
-	if o.runtime == "" && job.Spec.RuntimeRef.Name != "" {
+	if name == "" && job.Spec.RuntimeRef.Name != "" {
 		return newSnapshot(job, getRuntime)
 	}
 
-	name := cmp.Or(o.runtime, defaultRuntime)
+	name = cmp.Or(name, defaultRuntime)
 	for _, kind := range []string{trainer.TrainingRuntimeKind, trainer.ClusterTrainingRuntimeKind} {
 		job.Spec.RuntimeRef = trainer.RuntimeRef{APIGroup: new(trainer.GroupName), Kind: &kind, Name: name}
 		if runtime, err := newSnapshot(job, getRuntime); !apierrors.IsNotFound(err) {
@@ -241,6 +262,10 @@ func (o *runOptions) validate(ctx context.Context, c *cluster, p *plan) error {
 	}
 
 	if err := c.checkReferences(ctx, p); err != nil {
+		return err
+	}
+
+	if err := c.checkWorkdir(ctx, p); err != nil {
 		return err
 	}
 

@@ -1,63 +1,31 @@
 package launch
 
 import (
-	_ "embed"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// The paths in the training container. bootstrap.py has the same layout.
-const (
-	rootDir = "/trainjob"
-	// CodeDir is the working directory. It must be writable.
-	CodeDir = rootDir + "/code"
-	// PackagesDir receives the requirements. It must be writable.
-	PackagesDir = rootDir + "/packages"
-	// ArchiveDir contains ArchiveFile.
-	ArchiveDir = rootDir + "/archive"
-	// ArchiveFile is the name of the compressed tar archive.
-	ArchiveFile = "code.tar.gz"
-)
-
-//go:embed bootstrap.py
-var bootstrap string
-
-// Wrapper returns a container command that unpacks the archive, installs a requirements file unless it is "", and then
-// executes the container's arguments.
-func Wrapper(requirements string) []string {
-	return EscapeAll([]string{"python3", "-c", bootstrap, rootDir, requirements})
-}
-
-// Program is a parsed command line. If it has neither a script nor a module, Args is a command that runs as given.
+// Program is a parsed command line. If it has neither a script nor a module, Args is a command that runs as typed.
 type Program struct {
 	Script string
 	Module string
 	Args   []string
 }
 
-// Parse recognizes SCRIPT and -m MODULE, also after python or python -u. args must not be empty.
-func Parse(args []string) Program {
-	rest := args
-	isPython := args[0] == "python" || args[0] == "python3"
-	if isPython {
-		rest = rest[1:]
-		if len(rest) > 0 && rest[0] == "-u" {
-			rest = rest[1:]
-		}
-	}
-
+// Parse recognizes SCRIPT, -m MODULE, and a single argument that is a command line for a shell. isFile reports whether an
+// argument is the name of a file, which can contain spaces too. args must not be empty.
+func Parse(args []string, isFile func(string) bool) Program {
 	switch {
-	case len(rest) >= 2 && rest[0] == "-m":
-		if isLauncherModule(rest[1]) {
-			return Program{Args: append([]string{"python", "-u"}, rest...)}
-		}
-
-		return Program{Module: rest[1], Args: rest[2:]}
-	case len(rest) == 0 || strings.HasPrefix(rest[0], "-"):
-		return Program{Args: args}
-	case isPython || strings.HasSuffix(rest[0], ".py"):
-		return Program{Script: rest[0], Args: rest[1:]}
+	case len(args) == 1 && !plainWordRegexp.MatchString(args[0]) && !isFile(args[0]):
+		return Program{Args: []string{"bash", "-c", args[0]}}
+	case len(args) >= 2 && args[0] == "-m" && isLauncherModule(args[1]):
+		return Program{Args: append([]string{"python", "-u"}, args...)}
+	case len(args) >= 2 && args[0] == "-m":
+		return Program{Module: args[1], Args: args[2:]}
+	case strings.HasSuffix(args[0], ".py") && !strings.HasPrefix(args[0], "-"):
+		return Program{Script: args[0], Args: args[1:]}
 	}
 
 	return Program{Args: args}
@@ -66,6 +34,23 @@ func Parse(args []string) Program {
 // isLauncherModule reports whether a module starts the workers itself.
 func isLauncherModule(module string) bool {
 	return slices.Contains([]string{"torch.distributed.run", "torch.distributed.launch", "accelerate.commands.launch"}, module)
+}
+
+// RunsAsTyped reports whether the program gets no launcher.
+func (p Program) RunsAsTyped() bool { return p.Script == "" && p.Module == "" }
+
+// ShellLine returns LINE if the program is a command such as sh -c LINE. Otherwise, it returns "".
+func (p Program) ShellLine() string {
+	if p.RunsAsTyped() && len(p.Args) >= 3 && IsShell(p.Args[0]) && p.Args[1] == "-c" {
+		return p.Args[2]
+	}
+
+	return ""
+}
+
+// IsShell reports whether an executable is a POSIX shell.
+func IsShell(executable string) bool {
+	return slices.Contains([]string{"sh", "bash", "dash", "zsh"}, path.Base(executable))
 }
 
 // Command returns the command line with the launcher of a framework, such as "torch".

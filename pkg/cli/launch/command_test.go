@@ -3,22 +3,56 @@ package launch
 import (
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func TestCommand(t *testing.T) {
+	// In args, a plus sign is a space within an argument.
 	for _, tc := range []struct{ args, framework, want string }{
 		{args: "train.py --log x $(HOME) it's", framework: "torch", want: `torchrun -- train.py --log x '$$(HOME)' 'it'\''s'`},
-		{args: "python3 -u bin/train -m x", framework: "torch", want: "torchrun -- bin/train -m x"},
 		{args: "-m p.train a", framework: "torch", want: "torchrun -m -- p.train a"},
-		{args: "python -m p.train", framework: "jax", want: "python -u -m p.train"},
+		{args: "-m p.train", framework: "jax", want: "python -u -m p.train"},
 		{args: "train.py", want: "python -u train.py"},
-		{args: "python -m torch.distributed.run a.py", framework: "torch", want: "python -u -m torch.distributed.run a.py"},
-		{args: "python -O train.py", framework: "torch", want: "python -O train.py"},
+		{args: "my+file.py", framework: "torch", want: "torchrun -- 'my file.py'"},
+		{args: "-m torch.distributed.run a.py", framework: "torch", want: "python -u -m torch.distributed.run a.py"},
+		{args: "python main.py", framework: "torch", want: "python main.py"},
+		{args: "python3 -u -m p.train $A", framework: "torch", want: "python3 -u -m p.train '$A'"},
 		{args: "python", framework: "torch", want: "python"},
 		{args: "accelerate launch train.py", framework: "torch", want: "accelerate launch train.py"},
+		{args: "python+t.py+&&+echo+done", framework: "torch", want: "bash -c 'python t.py && echo done'"},
+		{args: "python+t.py", framework: "torch", want: "bash -c 'python t.py'"},
+		{args: "ls|wc", want: "bash -c 'ls|wc'"},
 	} {
-		if got := Quote(Parse(strings.Fields(tc.args)).Command(tc.framework)); got != tc.want {
+		var args []string
+		for arg := range strings.FieldsSeq(tc.args) {
+			args = append(args, strings.ReplaceAll(arg, "+", " "))
+		}
+
+		program := Parse(args, func(name string) bool { return name == "my file.py" })
+		if got := Quote(program.Command(tc.framework)); got != tc.want {
 			t.Errorf("%s with framework %q: got %s, want %s", tc.args, tc.framework, got, tc.want)
+		}
+	}
+}
+
+func TestWorkdir(t *testing.T) {
+	for value, want := range map[string]string{"a": "job", "a:.": ".", "a:b//c/": "b/c", "a:$(B):$$": "$(B):$$", "a:..b": "..b"} {
+		workdir, err := ParseWorkdir(value, "job")
+		if err != nil || workdir.Dir != want {
+			t.Errorf("got %v and error %v for %q, want directory %q", workdir, err, value, want)
+		}
+
+		settings := Settings{Workdir: workdir, Requirements: "r.txt"}
+		parsed, _ := ParseWrapper(settings.Wrapper())
+		if diff := cmp.Diff(settings, parsed); diff != "" {
+			t.Errorf("unexpected settings for %q (-want +got):\n%s", value, diff)
+		}
+	}
+
+	for _, value := range []string{":a", "a:", "a:/b", "a:..", "a:b/../../c", "/data", "a/b"} {
+		if _, err := ParseWorkdir(value, "job"); err == nil {
+			t.Errorf("expected an error for %q", value)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -60,8 +62,8 @@ func TestPluginRun(t *testing.T) {
 	command := p.run(t, "--nodes=2 -o jsonpath={.metadata.name}{'\\n'} -- train.py").WaitFor("Running\n", "node-0-0: step 200")
 	name, _, _ := strings.Cut(command.Stdout(), "\n")
 	command.Interrupt()
-	command.ExpectExit(130, "Warning: common.py is a link", "Uploaded 1 file", "trainjob/my-very-long-n", "Command: torchrun -- train.py",
-		"Retries: 0", "are lost", "kubectl trainjob logs -f "+name, "kubectl delete trainjob "+name)
+	command.ExpectExit(130, "Warning: common.py is a link", "Uploaded 1 file", "trainjob/my-very-long-n", "Command:   torchrun -- train.py",
+		"Retries:   0", "are lost", "kubectl trainjob logs -f "+name, "kubectl delete trainjob "+name)
 
 	secrets, err := env.Core.CoreV1().Secrets(p.Namespace).List(t.Context(), metav1.ListOptions{})
 	harness.Must(t, err)
@@ -123,10 +125,123 @@ func TestPluginRunFlags(t *testing.T) {
 		"--progress-deadline=10m train.py --nodes $$").ExpectExit(0,
 		"kind: Secret\n", "---\n", "kind: TrainJob\n", "image: a:1", `nvidia.com/gpu: "8"`, `cpu: "2"`, "memory: 1Gi", "numProcPerNode: 3",
 		"value: $$(B)", "queue-name: q", "activeDeadlineSeconds: 3600", "progressDeadlineSeconds: 600", "- --nodes\n", "- $$$$$$$$\n")
-	p.run(t, "--dry-run --detach --nodes=2 -- python -O train.py").ExpectExit(0, "without torchrun", "Retries: 3")
+	p.run(t, "--dry-run --detach --nodes=2 -- python -O train.py").ExpectExit(0, "without torchrun", "Retries:   3")
 
 	if objects := p.objects(t); objects != "" {
 		t.Errorf("a dry run created %s", objects)
+	}
+}
+
+func (p *project) createClaim(t *testing.T, name string, mode corev1.PersistentVolumeAccessMode) {
+	_, err := env.Core.CoreV1().PersistentVolumeClaims(p.Namespace).Create(t.Context(), &corev1.PersistentVolumeClaim{
+		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Spec: corev1.PersistentVolumeClaimSpec{
+			AccessModes: []corev1.PersistentVolumeAccessMode{mode},
+			Resources:   corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}},
+		},
+	}, metav1.CreateOptions{})
+	harness.Must(t, err)
+}
+
+func TestPluginRunSummary(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.createClaim(t, "data", corev1.ReadWriteMany)
+	plugin.WriteFile(t, p.dir, ".netrc", "")
+	plugin.WriteFile(t, p.dir, "run.sh", "#!/bin/sh\n# Starts torchrun.\ntorchrun --standalone train.py\n")
+	plugin.WriteFile(t, p.dir, "rank.sh", "torchrun --node_rank=$RANK train.py\n")
+
+	for args, want := range map[string][]string{
+		"train.py": {"Omitted hidden files and keys: .netrc (", ":\n  rank.sh\n  run.sh\n  train.py\nCommand:", "Image:     docker.io/"},
+
+		"--nodes=2 --gpus=8 train.py":                   {"Pods:      2 in namespace", "8 GPUs per pod", "Processes: 16 (8 per pod)"},
+		"--gpus=2 python train.py":                      {"Command:   python train.py\n", "runs once in each pod", "all but one are idle"},
+		"--nodes=2 bash run.sh":                         {"Warning: run.sh: torchrun's --standalone"},
+		"--nodes=2 sh -e rank.sh":                       {"Warning: rank.sh: RANK is not set"},
+		"--volume=data:/data:ro train.py":               {"are lost"},
+		"--volume=data:/data train.py":                  {"are lost"},
+		"--volume=data:/trainjob/code/out:ro train.py":  {"are lost"},
+		"--volume=data:/trainjob/code/out train.py":     {"only out is kept"},
+		"--workdir=data:a/ --volume=data:/all train.py": {"Directory: a on claim data\n"},
+	} {
+		p.run(t, "--dry-run "+args).ExpectExit(0, want...)
+	}
+
+	quoted := []string{"run", "--dir", p.dir, "--dry-run", "--nodes=2", "--"}
+	p.Start(t, append(quoted, "ls && bash run.sh")...).ExpectExit(0, "Command:   bash -c 'ls && bash run.sh'", "Warning: run.sh: ")
+	p.Start(t, append(quoted, "train.py --lr 1")...).ExpectExit(1, "name its interpreter first")
+	p.Start(t, append(quoted, "python trian.py && ls")...).ExpectExit(1, `script "trian.py" not found`)
+}
+
+func TestPluginRunWorkdir(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.createClaim(t, "shared", corev1.ReadWriteMany)
+	p.createClaim(t, "single", corev1.ReadWriteOnce)
+
+	git := exec.Command("sh", "-ec", "git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -qm a; touch new; git rev-parse HEAD")
+	git.Dir = p.dir
+	commit, err := git.Output()
+	harness.Must(t, err)
+
+	p.run(t, "--workdir=single --nodes=2 train.py").ExpectExit(1, "use a ReadWriteMany claim")
+	p.run(t, "--workdir=single --dry-run train.py").ExpectExit(0)
+	p.run(t, "--workdir=shared --name=a --nodes=2 --detach train.py --lr 1 --token abc").ExpectExit(0, "Directory: a on claim shared")
+	p.run(t, "--workdir=shared:./a --name=b --detach train.py").ExpectExit(0, "Warning: TrainJob a has not finished")
+
+	p.Start(t, "rerun", "b").ExpectExit(0, "Directory: a on claim shared", "Warning: TrainJob b has not finished")
+	if output := p.Start(t, "rerun", "a").ExpectExit(0, "Directory: a-2 on claim shared").Output(); strings.Contains(output, "Warning") {
+		t.Errorf("got a warning for a new directory:\n%s", output)
+	}
+
+	p.Start(t, "status", "a-2").ExpectExit(0,
+		"Command:   train.py --lr 1 --token (masked)\n", "Commit:    "+string(commit[:12])+" with uncommitted changes\n")
+}
+
+func TestPluginCopyInvalidInput(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.createClaim(t, "unbound", corev1.ReadWriteMany)
+	p.run(t, "--name=lost --detach train.py").ExpectExit(0)
+	env.PatchTrainJob(t, p.Namespace, "lost", harness.SuspendPatch)
+	env.NewTrainJob(t, p.Namespace, "manifest")
+	copyTo := func(args string) *plugin.Command {
+		return p.Start(t, slices.Concat([]string{"cp"}, strings.Fields(args), []string{t.TempDir()})...)
+	}
+
+	for args, want := range map[string]string{
+		"":                     "a source and a destination are required",
+		"out":                  "must be NAME:PATH",
+		"gone:out":             "name its directory with --workdir CLAIM:DIR",
+		"manifest:out":         "was not created by",
+		"--workdir=none:a out": `claim "none" not found`,
+	} {
+		copyTo(args).ExpectExit(1, want)
+	}
+
+	harness.Eventually(t, harness.Timeout, func() string { // The TrainJob may have had a pod before its suspension.
+		if output := copyTo("lost:out").ExpectExit(1).Output(); !strings.Contains(output, "was run without --workdir") {
+			return "expected the directory to be lost, got " + output
+		}
+
+		return ""
+	})
+
+	env.Kubectl(t, "-n", p.Namespace, "create", "rolebinding", "viewer", "--clusterrole=view", "--user=viewer")
+	harness.Eventually(t, harness.Timeout, func() string { // The binding takes effect asynchronously.
+		output := copyTo("--as=viewer --kubeconfig=" + env.Cluster.Kubeconfig() + " --workdir=unbound:a out").ExpectExit(1).Output()
+		if !strings.Contains(output, `cannot create resource "pods"`) || strings.Contains(output, "Warning") {
+			return "expected only the missing permission, got " + output
+		}
+
+		return ""
+	})
+
+	command := copyTo("--workdir=unbound lost:out").WaitFor("is not scheduled yet", "unbound")
+	command.Interrupt()
+	command.ExpectExit(130)
+	if pods := env.Kubectl(t, "-n", p.Namespace, "get", "pods", "-o", "name"); strings.Contains(pods, "trainjob-cp") {
+		t.Errorf("got pods %q after the interrupt", pods)
 	}
 }
 
@@ -140,6 +255,7 @@ func TestPluginRunInvalidInput(t *testing.T) {
 	env.Kubectl(t, "-n", p.Namespace, "create", "secret", "generic", "hub", "--from-literal=token=abc")
 	plugin.WriteFile(t, p.dir, ".gitignore", "ignored.py")
 	plugin.WriteFile(t, p.dir, "ignored.py", "")
+	plugin.WriteFile(t, p.dir, "setup.sh", "")
 	plugin.WriteFile(t, p.dir, "../outside.py", "")
 	plugin.WriteFile(t, p.dir, "job.yaml", "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: TrainJob\nspec: {managedBy: kueue.x-k8s.io/multikueue}")
 
@@ -147,6 +263,17 @@ func TestPluginRunInvalidInput(t *testing.T) {
 		"":                                         "a script, module or command is required",
 		"trian.py":                                 `script "trian.py" not found`,
 		"./run.sh":                                 `script "./run.sh" not found`,
+		"python trian.py":                          `script "trian.py" not found`,
+		"python " + p.dir + "/train.py":            "write it as train.py",
+		"setup.sh":                                 "write ./setup.sh",
+		"./setup.sh":                               "is not executable",
+		"A=1 python train.py":                      "with --env",
+		"python train.py && ls":                    "put the whole command line in quotes",
+		"--requirements=. train.py":                "is not a regular file",
+		"--volume=data:/ train.py":                 "/ is reserved",
+		"--volume=data:/trainjob/code train.py":    "use --workdir data",
+		"--workdir=data train.py":                  `claim "data" not found`,
+		"--workdir=data:../a train.py":             `invalid --workdir value "data:../a"`,
 		"ignored.py":                               "add the line !ignored.py to .trainjobignore",
 		"../outside.py":                            "is outside of",
 		"--requirements=r.txt train.py":            `requirements file "r.txt" not found`,

@@ -1,0 +1,105 @@
+package launch
+
+import (
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"path"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/rand"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// The paths in the training container. bootstrap.py has the same layout.
+const (
+	// RootDir contains the other paths.
+	RootDir = "/trainjob"
+	// CodeDir is the working directory, unless there is a Workdir. The volumes below it appear in either one.
+	CodeDir = RootDir + "/code"
+	// ClaimDir is where the claim of a Workdir is mounted. It is not a subPath, which the kubelet would create as root.
+	ClaimDir = RootDir + "/workdir"
+	// ArchiveDir contains ArchiveFile.
+	ArchiveDir = RootDir + "/archive"
+	// ArchiveFile is the name of the compressed tar archive.
+	ArchiveFile = "code.tar.gz"
+)
+
+//go:embed bootstrap.py
+var bootstrap string
+
+// Workdir is a working directory on a PersistentVolumeClaim.
+type Workdir struct {
+	Claim string `json:"claim"`
+	// Dir is a clean path, relative to the root of the claim.
+	Dir string `json:"dir"`
+	// Named is true if the user has chosen Dir. Otherwise, Dir is the name of the TrainJob.
+	Named bool `json:"named,omitempty"`
+}
+
+// ParseWorkdir parses CLAIM or CLAIM:DIR for the named TrainJob. It returns nil for "".
+func ParseWorkdir(value, trainJob string) (*Workdir, error) {
+	if value == "" {
+		return nil, nil
+	}
+
+	claim, dir, named := strings.Cut(value, ":")
+	if !named {
+		dir = trainJob
+	}
+
+	clean := path.Clean(dir)
+	isInside := dir != "" && !path.IsAbs(clean) && !strings.HasPrefix(clean+"/", "../")
+	if len(validation.IsDNS1123Subdomain(claim)) > 0 || !isInside {
+		return nil, fmt.Errorf("invalid --workdir value %q: must be CLAIM or CLAIM:DIR, with a relative path inside the claim", value)
+	}
+
+	return &Workdir{Claim: claim, Dir: clean, Named: named}, nil
+}
+
+// String returns, for example, "gpt on claim results".
+func (w *Workdir) String() string { return w.Dir + " on claim " + w.Claim }
+
+// Settings configures the wrapper of a training container.
+type Settings struct {
+	// Workdir is nil if each pod has its own directory.
+	Workdir *Workdir `json:"workdir,omitempty"`
+	// Requirements is the path of a file for pip in the archive, or "".
+	Requirements string `json:"requirements,omitempty"`
+	// Image is the training image without the code. Installed requirements are reused only with the same one.
+	Image string `json:"image,omitempty"`
+}
+
+// Dir returns the working directory in the container.
+func (s Settings) Dir() string {
+	if s.Workdir == nil {
+		return CodeDir
+	}
+
+	return path.Join(ClaimDir, s.Workdir.Dir)
+}
+
+// Wrapper returns a container command that unpacks the archive, installs the requirements, and then executes the container's
+// arguments. Each result has a new ID, and unpacks once in a directory.
+func (s Settings) Wrapper() []string {
+	encoded, _ := json.Marshal(struct { // Strings and booleans cannot fail.
+		Settings
+		ID string `json:"id"`
+	}{Settings: s, ID: rand.String(16)})
+
+	return EscapeAll([]string{"python3", "-c", bootstrap, RootDir, string(encoded)})
+}
+
+// ParseWrapper returns the settings of a container command, and reports whether it is a result of Wrapper.
+func ParseWrapper(command []string) (Settings, bool) {
+	var settings Settings
+	if len(command) != 5 || command[3] != RootDir {
+		return Settings{}, false
+	}
+
+	if err := json.Unmarshal([]byte(strings.ReplaceAll(command[4], "$$", "$")), &settings); err != nil {
+		return Settings{}, false
+	}
+
+	return settings, true
+}

@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/trainjob/controller/pkg/cli/archive"
+	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/validation"
+)
+
+var (
+	// leadingWordsRegexp matches the start of a shell's command line, as far as it is certain to consist of literal words.
+	leadingWordsRegexp = regexp.MustCompile(`^(?:[ \t]*[\w./-]+(?:[ \t;&|]|$)){1,2}`)
+	wordRegexp         = regexp.MustCompile(`[\w./-]+`)
+	// interpreterRegexp matches the executables whose first argument is a script, unless it is an option.
+	interpreterRegexp = regexp.MustCompile(`^(python[0-9.]*|torchrun|(ba|da|z)?sh)$`)
+	shebangRegexp     = regexp.MustCompile(`^#!.*\b(ba|da|z)?sh\b`)
+	commentRegexp     = regexp.MustCompile(`(?m)^[ \t]*#.*$`)
+	assignmentRegexp  = regexp.MustCompile(`^\w+=`)
+)
+
+// checkCommand rejects a command that runs as typed if it evidently cannot start. The executables of the image are unknown.
+func (o *runOptions) checkCommand(directory *archive.Directory, program launch.Program) error {
+	words := program.Args
+	switch {
+	case strings.HasPrefix(words[0], "-"):
+		return fmt.Errorf("invalid command %q: must be a script, -m MODULE or a command; put the flags of run before --", words[0])
+	case assignmentRegexp.MatchString(words[0]):
+		return fmt.Errorf("invalid command %q: set environment variables with --env, or put the whole command line in quotes", words[0])
+	}
+
+	if problem := validation.ArgumentProblem(&corev1.Container{Command: words}); problem != "" && !o.isFile(words[0]) {
+		return fmt.Errorf("invalid command: %s (to use a shell, put the whole command line in quotes)", problem)
+	}
+
+	if line := program.ShellLine(); line != "" {
+		words = wordRegexp.FindAllString(leadingWordsRegexp.FindString(line), -1)
+	}
+
+	hasExtension := func(word string) bool { return slices.Contains([]string{".py", ".sh"}, path.Ext(word)) }
+	switch {
+	case len(words) == 0:
+	case strings.HasPrefix(words[0], "./"):
+		return o.checkExecutable(directory, words[0])
+	case hasExtension(words[0]) && !strings.Contains(words[0], "/") && o.isFile(words[0]):
+		return fmt.Errorf("invalid command %q: the directory is not on PATH; write ./%[1]s, or name its interpreter first", words[0])
+	case o.isFile(words[0]) && filepath.IsLocal(words[0]) && strings.Contains(words[0], "/"):
+		return o.checkExecutable(directory, words[0])
+	case len(words) > 1 && interpreterRegexp.MatchString(words[0]) && hasExtension(words[1]):
+		return o.checkScriptArgument(directory, words[1])
+	}
+
+	return nil
+}
+
+// checkScriptArgument verifies the first argument of an interpreter, which the container gets unchanged.
+func (o *runOptions) checkScriptArgument(directory *archive.Directory, script string) error {
+	if strings.HasPrefix(script, "-") {
+		return nil
+	}
+
+	name, err := o.findFile(directory, "script", script)
+	isAbsolute := path.IsAbs(script) || filepath.IsAbs(script)
+	switch {
+	case !isAbsolute:
+		return err
+	case err == nil:
+		return fmt.Errorf("script %q has another path in the pod: write it as %s", script, name)
+	}
+
+	return nil // It can be in the image.
+}
+
+func (o *runOptions) checkExecutable(directory *archive.Directory, file string) error {
+	name, err := o.findFile(directory, "script", file)
+	if err != nil {
+		return err
+	}
+
+	info, err := os.Stat(filepath.Join(o.dir, name))
+	if err == nil && info.Mode()&0o100 == 0 && runtime.GOOS != "windows" {
+		return fmt.Errorf("script %q is not executable: run chmod +x %[1]s, or name its interpreter first", file)
+	}
+
+	return err
+}
+
+// warnAboutLaunchScripts applies the admission warnings about commands to the uploaded shell scripts that the command names.
+func (o *runOptions) warnAboutLaunchScripts(c *cluster, p *plan, directory *archive.Directory) {
+	if !p.program.RunsAsTyped() {
+		return
+	}
+
+	words := p.program.Args
+	if line := p.program.ShellLine(); line != "" {
+		words = wordRegexp.FindAllString(line, -1)
+	}
+
+	for i, word := range words {
+		isExecuted := i == 0 || strings.HasPrefix(word, "./")
+		isInterpreted := i > 0 && launch.IsShell(words[i-1])
+		isScript := isInterpreted || path.Ext(word) == ".sh"
+		if !isExecuted && !isScript {
+			continue
+		}
+
+		name, err := o.findFile(directory, "script", word)
+		if err != nil {
+			continue
+		}
+
+		text, _ := os.ReadFile(filepath.Join(o.dir, name)) // It has just been packed.
+		if !isScript && !shebangRegexp.Match(text) {
+			continue
+		}
+
+		node := p.node().DeepCopy()
+		node.Command = []string{"bash", "-c", commentRegexp.ReplaceAllLiteralString(string(text), "")}
+		node.Args = nil
+		if problem := validation.CommandProblem(p.runtime.Spec.MLPolicy, p.objects, node); problem != "" {
+			c.warn(name + ": " + problem)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/pkg/cli/archive"
+	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// maxWithheldPaths is the number of omitted paths that are named, except in a dry run.
+const maxWithheldPaths = 20
+
+func (o *runOptions) printWithheld(paths []string) {
+	if len(paths) == 0 {
+		return
+	}
+
+	var more string
+	if len(paths) > maxWithheldPaths && o.dryRun == dryRunNone {
+		more = fmt.Sprintf(" and %d more", len(paths)-maxWithheldPaths)
+		paths = paths[:maxWithheldPaths]
+	}
+
+	o.stderr.printf("Omitted hidden files and keys: %s%s (to upload one, add !PATH to %s)\n",
+		collapseWhitespace(launch.Quote(paths)), more, archive.IgnoreFile)
+}
+
+// printSummary prints what will run, where and how many times.
+func (o *runOptions) printSummary(p *plan, directory *archive.Directory, bytes int) {
+	w := o.stderr
+	upload := fmt.Sprintf("%s (%s) for trainjob/%s", pluralize(directory.Files, "file"), archive.FormatSize(int64(bytes)), p.job.Name)
+	if o.dryRun == dryRunNone {
+		w.printf("Uploaded %s\n", upload)
+	} else {
+		w.printf("Would upload %s:\n", upload)
+		for _, name := range directory.List() {
+			w.printf("  %s\n", collapseWhitespace(name))
+		}
+	}
+
+	w.printf("%-11s%s\n", "Command:", launch.Quote(p.command)) // printField would change the spaces in the arguments.
+	printField(w, "Commit", inspect.GetSource(p.job).Revision())
+	printField(w, "Image", ptr.Deref(p.job.Spec.Trainer.Image, p.node().Image))
+	printField(w, "Pods", p.describePods())
+	printField(w, "Processes", p.describeProcesses())
+	printField(w, "Directory", p.describeDirectory())
+
+	limits := trainjob.Limits(trainjob.WithRunPolicy(p.job, p.runtime.Spec.RunPolicy))
+	if limit := limits.BackoffLimit; limit != nil {
+		printField(w, "Retries", fmt.Sprintf("%d (raise with --retries)", *limit))
+	} else {
+		printField(w, "Retries", "as in the runtime's Jobs and failurePolicy")
+	}
+
+	if ttl := limits.TTLSecondsAfterFinished; ttl != nil && o.flags.ttl != ttlNever {
+		printField(w, "TTL", formatSeconds(int64(*ttl))+" after it finishes (change with --ttl)")
+	}
+}
+
+func (p *plan) describePods() string {
+	text := fmt.Sprint(p.objects.Nodes)
+	if elastic := p.objects.Elastic; elastic != nil {
+		text += fmt.Sprintf(" (elastic, %d to %d)", elastic.MinNodes, elastic.MaxNodes)
+	}
+
+	text += fmt.Sprintf(" in namespace %s, with runtime %s", p.job.Namespace, p.runtime.Metadata.Name)
+	if gpus := int(p.objects.GPUsPerNode); gpus > 0 {
+		text += " and " + pluralize(gpus, "GPU") + " per pod"
+	}
+
+	return text
+}
+
+func (p *plan) describeProcesses() string {
+	pods := int(p.objects.Nodes)
+	if p.program.RunsAsTyped() {
+		return "the command runs once in each pod, and starts any others itself"
+	}
+
+	perPod := 1
+	if framework.Name(p.runtime.Spec.MLPolicy) == "torch" {
+		perPod = int(p.objects.GPUsPerNode) // for "auto"
+		for _, env := range p.node().Env {
+			if n, err := strconv.Atoi(env.Value); err == nil && env.Name == "PET_NPROC_PER_NODE" {
+				perPod = n
+			}
+		}
+	}
+
+	if perPod == 0 {
+		return "one for each GPU"
+	}
+
+	return fmt.Sprintf("%d (%d per pod)", pods*perPod, perPod)
+}
+
+func (p *plan) describeDirectory() string {
+	if p.workdir != nil {
+		return p.workdir.String()
+	}
+
+	var kept []string
+	volumes := slices.Concat(p.pod.Volumes, p.patch.Volumes)
+	for _, mount := range slices.Concat(p.node().VolumeMounts, p.patch.Containers[0].VolumeMounts) {
+		isWritable := slices.ContainsFunc(volumes, func(volume corev1.Volume) bool {
+			claim := volume.PersistentVolumeClaim
+			return volume.Name == mount.Name && claim != nil && !claim.ReadOnly && !mount.ReadOnly
+		})
+		if isWritable && isBelow(mount.MountPath, launch.CodeDir) {
+			kept = append(kept, strings.TrimPrefix(mount.MountPath, launch.CodeDir+"/"))
+		}
+	}
+
+	if len(kept) > 0 {
+		return "one in each pod, of which only " + strings.Join(kept, " and ") + " is kept"
+	}
+
+	return "one in each pod. Files that the program writes there are lost: keep them with --workdir CLAIM"
+}
