@@ -46,6 +46,7 @@ func TestPluginRun(t *testing.T) {
 		"Restricted":     testRunRestricted,
 		"Registry":       testRunRegistry,
 		"Logs":           testRunLogs,
+		"AsTyped":        testRunAsTyped,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -83,13 +84,13 @@ func testRunTypo(t *testing.T) {
 	p := newLocalProject(t, "torch-distributed")
 	p.edit("lib/data/__init__.py", `return batch["input"]`, `return batch["label" if rank == 3 else "input"]`)
 	command := p.run("--processes=2", "--", "train.py").ExpectExit(1,
-		"Retries: 0", "End of the log of pod job-node-0-1-", "Failed: KeyError: 'label' at __init__.py:26 in load_batch (rank 3")
+		"Retries:   0", "End of the log of pod job-node-0-1-", "Failed: KeyError: 'label' at __init__.py:26 in load_batch (rank 3")
 	t.Log(command.Output())
 	p.checkRestarts(0)
 
 	p.edit("lib/data/__init__.py", `"label"`, `"input"`)
 	p.job = "fixed"
-	p.run("--", "python", "-m", "train", "--log", "x").ExpectExit(0, "with 2 processes and arguments ['--log', 'x']", "weights")
+	p.run("--", "-m", "train", "--log", "x").ExpectExit(0, "with 2 processes and arguments ['--log', 'x']", "weights")
 }
 
 func testRunSnapshot(t *testing.T) {
@@ -120,7 +121,7 @@ func testRunJAX(t *testing.T) {
 from jax.experimental.multihost_utils import process_allgather
 jax.distributed.initialize(os.environ["JAX_COORDINATOR_ADDRESS"], int(os.environ["JAX_NUM_PROCESSES"]), int(os.environ["JAX_PROCESS_ID"]))
 print("gathered", process_allgather(jax.process_index()))`)
-	p.run("--", "gather.py").ExpectExit(0, "Command: python -u gather.py", "gathered [0 1]")
+	p.run("--", "gather.py").ExpectExit(0, "Command:   python -u gather.py", "gathered [0 1]")
 }
 
 func testRunTrainerRuntime(t *testing.T) {
@@ -131,13 +132,25 @@ func testRunTrainerRuntime(t *testing.T) {
 		firstPod(spec).RestartPolicy = ""
 		firstPod(spec).Containers[0].TerminationMessagePolicy = ""
 	})
-	p.run("--", "train.py").ExpectExit(0, "Retries: as in the runtime", "with 2 processes", "weights")
+	p.run("--", "train.py").ExpectExit(0, "Retries:   as in the runtime", "with 2 processes", "weights")
 
 	// The kubelet restarts a container in its pod, where the code is already unpacked.
 	p.job = "restarted"
 	harness.Must(t, os.Symlink("train.py", filepath.Join(p.source, "link.py")))
 	p.run("--", "sh", "-c", "if [ -e marker ]; then echo second; else touch marker; echo first; sleep 10; exit 1; fi").
 		ExpectExit(0, "\nfirst\n", "\nsecond\n")
+}
+
+func testRunAsTyped(t *testing.T) {
+	p := newLocalProject(t, "torch-distributed")
+	p.write("t.py", "import os\nprint('rank', os.environ.get('RANK'))")
+	p.run("--nodes=1", "--", "python t.py && echo done $((1 + 1))").ExpectExit(0, "\nrank None\ndone 2\n")
+
+	p.job = "python"
+	output := p.run("--nodes=1", "--processes=2", "--", "python", "t.py").ExpectExit(0, "runs once in each pod").Stdout()
+	if output != "rank None\n" {
+		t.Errorf("got output %q, want that of one process without torchrun", output)
+	}
 }
 
 func testRunPreflight(t *testing.T) {
@@ -161,7 +174,19 @@ func (s *scenario) createHostClaim(claim, path string) {
 	env.Kubectl(s.t, "create", "-f", dir)
 }
 
-// testRunRestricted installs a package as a user who has neither a name nor a home, on a read-only root file system.
+// restrictedJob runs as a user who has neither a name nor a home, on a read-only root file system.
+const restrictedJob = `
+apiVersion: trainer.kubeflow.org/v1alpha1
+kind: TrainJob
+spec:
+  runtimePatches:
+  - manager: example.com/security
+    trainingRuntimeSpec: {template: {spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: {containers: [{
+      name: node,
+      securityContext: {runAsNonRoot: true, runAsUser: 1000730000, allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
+        capabilities: {drop: [ALL]}, seccompProfile: {type: RuntimeDefault}}}]}}}}}]}}}`
+
+// testRunRestricted installs a package, and keeps one directory on a claim.
 func testRunRestricted(t *testing.T) {
 	p := newLocalProject(t, "torch-distributed", (*scenario).enforceRestricted)
 
@@ -175,16 +200,7 @@ func testRunRestricted(t *testing.T) {
 	p.write("out/local.pt", "")
 	p.write("requirements.txt", "--no-index\n./"+wheelName)
 	p.edit("train.py", "import json", "import extra, json")
-	p.write("job.yaml", `
-apiVersion: trainer.kubeflow.org/v1alpha1
-kind: TrainJob
-spec:
-  runtimePatches:
-  - manager: example.com/security
-    trainingRuntimeSpec: {template: {spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: {containers: [{
-      name: node,
-      securityContext: {runAsNonRoot: true, runAsUser: 1000730000, allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
-        capabilities: {drop: [ALL]}, seccompProfile: {type: RuntimeDefault}}}]}}}}}]}}}`)
+	p.write("job.yaml", restrictedJob)
 
 	p.run("-f", filepath.Join(p.source, "job.yaml"), "--requirements=requirements.txt", "--volume=results:/trainjob/code/out",
 		"--secret-env=TOKEN=hub:token", "-e", "FINAL_ATTEMPT=2", "--", "train.py").WaitFor("Successfully installed extra-1\n", "weights")
@@ -197,6 +213,12 @@ spec:
 	}
 
 	p.user.Start(t, "stacks", p.job).ExpectExit(0, "in load_batch")
+
+	suspend(p.scenario)
+	expectNoPods(p.scenario)
+	if token := p.fetch(p.job + ":out/token"); token != "abc" {
+		t.Errorf("got %q from cp, want the file on the volume", token)
+	}
 }
 
 func testRunRegistry(t *testing.T) {

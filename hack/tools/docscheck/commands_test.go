@@ -40,6 +40,7 @@ var commands = map[string]string{
 	"make e2e-cluster": "test/e2e.TestExistingCluster",
 
 	"kubectl trainjob run":    "test/e2e.TestPluginRun",
+	"kubectl trainjob cp":     "test/e2e.TestPluginWorkdir",
 	"kubectl trainjob stacks": "test/e2e.TestPluginStacks",
 
 	"kubectl apply -f hack/demo/held.yaml":                "hack/demo.TestLocalControlPlaneCommands",

@@ -1,0 +1,273 @@
+//go:build linux
+
+package e2e
+
+import (
+	"crypto/rand"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/nodes"
+	"github.com/trainjob/controller/test/util/plugin"
+)
+
+// TestPluginWorkdir runs directories on a claim, and copies their results.
+func TestPluginWorkdir(t *testing.T) {
+	skipIfShort(t)
+	skipWithoutFrameworks(t)
+
+	for name, test := range map[string]func(*testing.T){
+		"Loop":       func(t *testing.T) { testWorkdirLoop(t, false) },
+		"Restricted": func(t *testing.T) { testWorkdirLoop(t, true) },
+		"EightPods":  testWorkdirEightPods,
+		"Copy":       testWorkdirCopy,
+		"Documented": testWorkdirDocumented,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t)
+		})
+	}
+}
+
+// newWorkdirProject returns a copy of testdata/workdir, and the host's directory of the claim "results".
+func newWorkdirProject(t *testing.T, changes ...func(*scenario, *trainer.TrainingRuntimeSpec)) (*project, string) {
+	p := newLocalProject(t, "torch-distributed", changes...)
+	p.source = t.TempDir()
+	harness.Must(t, os.CopyFS(p.source, os.DirFS(filepath.Join("testdata", "workdir"))))
+
+	// Like a home directory on NFS, it is writable only for the user of restrictedJob.
+	claim := filepath.Join(p.dir(), "results")
+	harness.Must(t, os.Mkdir(claim, 0o755))
+	harness.Must(t, os.Chown(claim, 1000730000, 0))
+	p.createHostClaim("results", claim)
+
+	return p, claim
+}
+
+// fetch copies one file with the cp command, and returns its content.
+func (p *project) fetch(args ...string) string {
+	p.t.Helper()
+
+	dest := filepath.Join(p.t.TempDir(), "copy")
+	p.user.Start(p.t, slices.Concat([]string{"cp"}, args, []string{dest})...).ExpectExit(0, "Copied 1 file")
+
+	return readFile(p.t, dest)
+}
+
+func readFile(t *testing.T, elements ...string) string {
+	t.Helper()
+
+	content, err := os.ReadFile(filepath.Join(elements...))
+	harness.Must(t, err)
+
+	return string(content)
+}
+
+func (p *project) copyPods() []corev1.Pod {
+	pods, err := env.Core.CoreV1().Pods(p.namespace).List(p.t.Context(), metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=trainjob-cp"})
+	harness.Must(p.t, err)
+
+	return pods.Items
+}
+
+func (p *project) expectNoCopyPods() {
+	p.t.Helper()
+
+	for _, pod := range p.copyPods() {
+		if pod.DeletionTimestamp == nil {
+			p.t.Errorf("pod %s was not deleted", pod.Name)
+		}
+	}
+}
+
+// killProcess kills the processes of a pod whose command line contains text.
+func killProcess(t *testing.T, pod *corev1.Pod, text string) (found bool) {
+	processes, err := nodes.Processes(string(pod.UID))
+	harness.Must(t, err)
+
+	for pid, command := range processes {
+		if strings.Contains(command, text) && syscall.Kill(pid, syscall.SIGKILL) == nil {
+			found = true
+		}
+	}
+
+	return found
+}
+
+func testWorkdirLoop(t *testing.T, restricted bool) {
+	var changes []func(*scenario, *trainer.TrainingRuntimeSpec)
+	var template []string
+	if restricted {
+		dir := t.TempDir()
+		plugin.WriteFile(t, dir, "job.yaml", restrictedJob)
+		template = []string{"-f", filepath.Join(dir, "job.yaml")}
+		changes = append(changes, (*scenario).enforceRestricted)
+	}
+
+	p, claim := newWorkdirProject(t, changes...)
+	run := func(args ...string) *plugin.Command {
+		return p.run(slices.Concat(template, []string{"--requirements=requirements.txt"}, args, []string{"--", "train.py"})...)
+	}
+
+	// The package is available only for the first attempt.
+	plugin.WriteFile(t, p.dir(), "index/"+wheelName, buildWheel(t, ""))
+	p.write("requirements.txt", "--no-index\n--find-links /shared/index\nextra")
+	p.edit("train.py", "import time", "import extra, time")
+
+	command := run("--workdir=results", "--retries=1", "-e", "EPOCHS=100000").WaitFor("Directory: job on claim results", "attempt 1 saved epoch 2")
+	harness.Must(t, os.RemoveAll(filepath.Join(p.dir(), "index")))
+	if !killProcess(t, p.pod(1), " -u train.py") {
+		t.Fatal("found no worker")
+	}
+
+	command.WaitFor("attempt 2 saved")
+	p.evictPod(p.pod(0))
+	command.WaitFor("attempt 3 saved")
+	if !strings.HasPrefix(p.fetch("job:snapshot.pt"), "PK") || len(p.copyPods()) > 0 {
+		t.Error("expected a snapshot from a training pod")
+	}
+
+	env.DeleteTrainJob(t, p.namespace, p.job)
+	expectNoPods(p.scenario)
+	t.Log(command.ExpectExit(1).Output())
+
+	// The user has fixed the script, and has an old copy of the snapshot.
+	p.job = "fixed"
+	p.edit("train.py", "version 1", "version 2")
+	p.write("snapshot.pt", "outdated")
+	second := run("--workdir=results:job", "--nodes=3").ExpectExit(0, "version 2, attempt 1: 3 processes", "not uploaded: snapshot.pt")
+	t.Log(second.Output())
+
+	starts := regexp.MustCompile(`start at epoch (\d+)`).FindAllString(command.Stdout()+second.Stdout(), -1)
+	if len(slices.Compact(starts)) != 4 || slices.Contains(starts[1:], "start at epoch 0") {
+		t.Errorf("got %q, want each of the four attempts to continue from the previous one", starts)
+	}
+
+	model := readFile(t, claim, "job/out/model.pt")
+	if p.fetch("fixed:out/model.pt") != model {
+		t.Error("got another model from the finished TrainJob")
+	}
+
+	env.DeleteTrainJob(t, p.namespace, p.job)
+	if p.fetch(slices.Concat(template, []string{"--runtime", p.runtime, "--workdir=results:job", "out/model.pt"})...) != model {
+		t.Error("got another model after the deletion")
+	}
+
+	p.expectNoCopyPods()
+}
+
+// testWorkdirEightPods kills pods while they unpack. The kubelet restarts their containers.
+func testWorkdirEightPods(t *testing.T) {
+	p, claim := newWorkdirProject(t, func(_ *scenario, spec *trainer.TrainingRuntimeSpec) {
+		spec.RunPolicy = nil
+		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = new(int32(100))
+		firstPod(spec).RestartPolicy = corev1.RestartPolicyOnFailure
+	})
+	for i := range 3000 {
+		p.write(fmt.Sprintf("lib/%d/%d.py", i%30, i), strings.Repeat(fmt.Sprintln(i), 100))
+	}
+
+	data := filepath.Join(p.dir(), "data")
+	plugin.WriteFile(t, data, "shard", "sample")
+	p.createHostClaim("data", data)
+
+	command := p.run("--workdir=results", "--volume=data:/trainjob/code/data:ro", "--nodes=8", "--", "cat data/shard lib/29/2999.py")
+	killed := map[string]bool{}
+	harness.Eventually(t, defaultTimeout, func() string {
+		staging, _ := filepath.Glob(filepath.Join(claim, "job/.trainjob/tmp/*/*"))
+		for _, pod := range p.pods() {
+			if len(staging) > 0 && len(killed) < 3 && !killed[pod.Name] && killProcess(t, &pod, "unpacks the code") {
+				killed[pod.Name] = true
+			}
+		}
+
+		if len(killed) < 3 {
+			return fmt.Sprintf("killed %d pods while they were unpacking", len(killed))
+		}
+
+		return ""
+	})
+
+	command.ExpectExit(0, "sample2999\n")
+	if out, err := exec.Command("diff", "-r", "-x", ".trainjob", "-x", "data", p.source, filepath.Join(claim, "job")).CombinedOutput(); err != nil {
+		t.Errorf("the directory differs from the upload (%v):\n%s", err, out)
+	}
+}
+
+func testWorkdirCopy(t *testing.T) {
+	p, claim := newWorkdirProject(t)
+	p.run("--workdir=results", "--nodes=1", "--", "mkdir", "out").ExpectExit(0)
+
+	large, err := os.Create(filepath.Join(claim, "job/out/large"))
+	harness.Must(t, err)
+	_, err = io.CopyN(large, rand.Reader, 1<<30)
+	harness.Must(t, err)
+	harness.Must(t, large.Close())
+
+	dest := t.TempDir()
+	p.user.Start(t, "cp", "job:ou", dest).ExpectExit(1, "ou not found", "contains out, train.py")
+	p.user.Start(t, "cp", "--workdir=results:jb", "job:out", dest).ExpectExit(1, "jb not found", "contains job")
+
+	for _, text := range []string{"Starting pod", " of 1.0 GiB"} {
+		command := p.user.Start(t, "cp", "job:out/large", dest).WaitFor(text)
+		command.Interrupt()
+		command.ExpectExit(130)
+		if files, _ := os.ReadDir(dest); len(files) > 0 {
+			t.Errorf("an interrupt after %q left the files %v", text, files)
+		}
+	}
+
+	p.expectNoCopyPods()
+
+	// A copy of the pod stands for one whose client was killed.
+	command := p.user.Start(t, "cp", "job:out", dest).WaitFor("Starting pod")
+	abandoned := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "abandoned"}, Spec: p.copyPods()[0].Spec}
+	_, err = env.Core.CoreV1().Pods(p.namespace).Create(t.Context(), abandoned, metav1.CreateOptions{})
+	harness.Must(t, err)
+
+	command.ExpectExit(0, "Copied 1 file (1.0 GiB)")
+	harness.Must(t, exec.Command("cmp", large.Name(), filepath.Join(dest, "out/large")).Run())
+	p.expectNoCopyPods()
+	env.Kubectl(t, "-n", p.namespace, "wait", "pod/abandoned", "--for=jsonpath={.status.phase}=Succeeded", "--timeout="+defaultTimeout.String())
+
+	// The training pod disappears during the transfer.
+	p.job = "running"
+	p.run("--workdir=results:job", "--nodes=1", "--", "echo started; exec sleep 3600").WaitFor("\nstarted\n")
+	pod := p.pod(0)
+	command = p.user.Start(t, "cp", "running:out/large", dest).WaitFor(" of 1.0 GiB")
+	killProcess(t, pod, "sleep 3600")
+	command.ExpectExit(0, "trying again with a new pod")
+	harness.Must(t, exec.Command("cmp", large.Name(), filepath.Join(dest, "large")).Run())
+	harness.Must(t, os.Remove(large.Name()))
+}
+
+// testWorkdirDocumented runs the commands for a plain script, Lightning and accelerate.
+func testWorkdirDocumented(t *testing.T) {
+	p, _ := newWorkdirProject(t)
+	commands := harness.Commands(t, "tasks/run.md", "kubectl trainjob run --nodes 2 --processes 2 --workdir results")
+	var count int
+	for line := range strings.Lines(commands) {
+		count++
+		p.job = fmt.Sprint("job-", count)
+		p.run(strings.Fields(line)[3:]...).ExpectExit(0, "Processes: 4 (2 per pod)", "4 processes")
+		t.Log(p.user.Start(t, "cp", p.job+":out", t.TempDir()).ExpectExit(0).Output())
+	}
+
+	if count != 3 {
+		t.Errorf("got %d documented commands, want 3", count)
+	}
+}
