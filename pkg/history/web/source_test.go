@@ -18,7 +18,7 @@ func TestSourceOnPages(t *testing.T) {
 	server := newTestServer(t, change, makePopulatedChange(t, "bert", "text"))
 
 	for _, path := range []string{"/jobs/llama-uid", "/diff?job=llama-uid&job=bert-uid"} {
-		page := server.get(t, path, http.StatusOK)
+		page := strings.ReplaceAll(server.get(t, path, http.StatusOK), "<wbr>", "")
 		for _, want := range []string{"train.py &#39;&lt;b&gt;&#39; --token (masked)", "4a214a214a21 with uncommitted changes"} {
 			if !strings.Contains(page, want) {
 				t.Errorf("%s does not contain %q", path, want)
