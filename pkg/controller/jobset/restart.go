@@ -55,11 +55,8 @@ func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, obse
 	if observed.Decision.Action != recovery.ActionNone {
 		return true
 	}
-	if trainjob.IsFinished(job) || next.State != trainer.TrainJobComplete || !trainjob.IsSingleAttempt(observed.JobSet) {
-		return false
-	}
-	podsUnknown := len(observed.Pods.Succeeded) == 0
-	return podsUnknown || trainjob.CurrentFailure(next, observed.JobSet) != nil || jobstatus.PodCacheIsStale(job, next, observed)
+
+	return !trainjob.IsFinished(job) && next.State == trainer.TrainJobComplete && trainjob.IsSingleAttempt(observed.JobSet)
 }
 
 // confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the

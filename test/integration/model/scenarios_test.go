@@ -1,12 +1,14 @@
 package model
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/harness"
@@ -414,5 +416,28 @@ func TestDeletionAndPeerErrorBeforeFirstStatus(t *testing.T) {
 		s.inject(deleted, podDeleted)
 		peer.raisePeerError(s.ctx)
 		s.exit(deleted, 143)
+	})
+}
+
+// The pod cache shows one pod that has succeeded, and does not have the interrupted one yet.
+func TestCompletionWithIncompletePodCache(t *testing.T) {
+	settings := elasticJob
+	settings.handlesSIGTERM = true
+
+	runScript(t, settings, restartedOnce, func(s *script) {
+		s.startTrainJob(2)
+		s.exit(s.pod(1), 0)
+
+		// Without its label, the pod leaves the cache.
+		host := s.pod(0)
+		const relabel = `{"metadata":{"labels":{%q:%s}}}`
+		s.patch(actorAdmin, host.key, fmt.Sprintf(relabel, jobset.JobSetNameKey, "null"))
+		s.settle()
+		resume := s.stallWatch(pods)
+		s.patch(actorAdmin, host.key, fmt.Sprintf(relabel, jobset.JobSetNameKey, toJSON(scriptedJob.name)))
+
+		s.inject(host, nodeShutDown)
+		s.settle()
+		resume()
 	})
 }
