@@ -49,18 +49,19 @@ func (c *Controller) observeAttempt(
 	return controller.MinDelay(podsDelay, blockerDelay, observed.Decision.RequeueAfter)
 }
 
-// needsConfirmation reports whether a status must not be written on the basis of cached objects, because it ends the attempt,
-// or completes a TrainJob whose training may have been interrupted.
+// needsConfirmation reports whether a status must not be written on the basis of cached objects, because it ends or dooms the
+// attempt, or completes a TrainJob whose training may have been interrupted.
 func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed jobstatus.Observed) bool {
 	if observed.Decision.Action != recovery.ActionNone {
 		return true
 	}
+	completes := !trainjob.IsFinished(job) && next.State == trainer.TrainJobComplete
 
-	return !trainjob.IsFinished(job) && next.State == trainer.TrainJobComplete && trainjob.IsSingleAttempt(observed.JobSet)
+	return trainjob.IsSingleAttempt(observed.JobSet) && (completes || observed.Decision.IsDoomedByDeletion())
 }
 
 // confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the
-// cached ones were stale. It returns the live children, or a Stale error if the attempt has not ended after all.
+// cached ones were stale. It returns the live children, or a Stale error if the attempt is neither over nor doomed after all.
 func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observed *jobstatus.Observed) (podinfo.Children, error) {
 	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(o.jobSet.Namespace).Get(ctx, o.jobSet.Name, metav1.GetOptions{})
 	if err != nil {
@@ -78,7 +79,8 @@ func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observe
 	live.FailedPods = slices.Concat(c.FailedPods(o.job), o.children.Pods)
 	live.UnschedulableGang = o.children.UnschedulableGang
 	c.observeAttempt(o, js, live, observed)
-	if observed.Decision.Action == recovery.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {
+	ended := observed.Decision.Action != recovery.ActionNone || trainjob.JobSetFinishedCondition(js) != nil
+	if !ended && !observed.Decision.IsDoomedByDeletion() {
 		return podinfo.Children{}, controller.ErrStale
 	}
 

@@ -441,3 +441,22 @@ func TestCompletionWithIncompletePodCache(t *testing.T) {
 		resume()
 	})
 }
+
+// The controller sees the deletion of the pod before it sees the suspension, which is already over for the TrainJob.
+func TestShortSuspensionWithStaleCaches(t *testing.T) {
+	runScript(t, plainJob, running, func(s *script) {
+		s.startTrainJob(1)
+		pod := s.pod(0)
+		resumeJobSets := s.stallWatch(jobSets)
+		resumeJobs := s.stallWatch(jobs)
+
+		s.patch(actorKueue, scriptedJob, harness.SuspendPatch)
+		s.patch(actorKueue, key{resource: jobSets, name: scriptedJob.name}, harness.SuspendPatch)
+		s.patch(actorKueue, scriptedJob, harness.ResumePatch)
+		s.settle()
+
+		resumeJobSets()
+		resumeJobs()
+		s.exit(pod, 143)
+	})
+}
