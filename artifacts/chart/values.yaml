@@ -173,7 +173,7 @@ runtimes:
   names: []
   # -- Make the runtimes, except `flux-distributed`, meet the `restricted` Pod Security Standard.
   restricted: false
-  # -- Preflight image for the runtimes that use it, including the tag or digest.
+  # -- Preflight image, including the tag or digest, that the controller uses for any runtime that specifies none.
   # @default -- `preflight` in the controller's registry, with the controller's tag
   preflightImage: ""
 

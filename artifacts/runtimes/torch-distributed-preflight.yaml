@@ -46,10 +46,9 @@ spec:
                 - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 initContainers:
-                # The controller copies the binary out of this image, and runs it with the image,
+                # The controller copies the binary out of its --preflight-image, and runs it with the image,
                 # resources, environment, mounts and security context of `node`.
                 - name: preflight
-                  image: preflight:v0.1.0
                   terminationMessagePolicy: FallbackToLogsOnError
                   resources:
                     requests: {cpu: 100m, memory: 64Mi}

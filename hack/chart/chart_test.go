@@ -58,6 +58,19 @@ func listSubdirectories(t *testing.T, dir string) []string {
 	return paths
 }
 
+// Kueue requeues running TrainJobs if the containers of their runtime change.
+func TestRuntimesDoNotDependOnVersion(t *testing.T) {
+	next := loadChart(t, chartDir)
+	next.Metadata.Version = "9.0.0"
+	next.Metadata.AppVersion = "v9.0.0"
+	before := template{values: "runtimes: {enabled: true}"}.objects(t)
+	after := template{chart: next, values: "{runtimes: {enabled: true}, image: {repository: example.com/controller, tag: dev}}"}.objects(t)
+
+	for key := range buildKustomization(t, "resources: [../runtimes]") {
+		expectEqualObjects(t, objects{key: before[key]}, objects{key: after[key]})
+	}
+}
+
 func TestChartKustomizeParity(t *testing.T) {
 	type testCase struct {
 		kustomization string
@@ -251,10 +264,7 @@ func TestValues(t *testing.T) {
 		},
 		{"{image: {repository: example.com/ml/controller}, history: {enabled: true}}", historyKey, "{..image}", "example.com/ml/trainjob-history:v0.1.0"},
 		{"{image: {tag: dev}, history: {enabled: true}}", historyKey, "{..image}", "trainjob-history:dev"},
-		{
-			"{image: {tag: dev}, runtimes: {enabled: true}}", "ClusterTrainingRuntime torch-distributed-preflight",
-			"{..initContainers[0].image}", "preflight:dev",
-		},
+		{"image: {tag: dev}", controllerKey, "{..preflight-image}", "preflight:dev"},
 		{"history: {enabled: true, persistence: {size: 1Gi}}", historyKey, "{..args[-1]}", "--retention-size=0.5Gi"},
 		{"history: {enabled: true, persistence: {size: 8000000000}}", historyKey, "{..args[-1]}", "--retention-size=4e+09"},
 		{"history: {enabled: true, retentionSize: 3Gi}", historyKey, "{..args[-1]}", "--retention-size=3Gi"},

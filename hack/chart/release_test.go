@@ -44,13 +44,14 @@ func TestRelease(t *testing.T) {
 	t.Run("install.yaml", func(t *testing.T) {
 		got := parseManifest(t, string(readFile(t, out, "install.yaml")))
 		expectEqualObjects(t, buildKustomization(t, "resources: [../deploy/overlays/ha]\n"+patchController(
-			"{op: replace, path: /spec/template/spec/containers/0/image, value: 'registry.example.com/trainjob-controller:v1.2.3'}")), got)
+			"{op: replace, path: /spec/template/spec/containers/0/image, value: 'registry.example.com/trainjob-controller:v1.2.3'}",
+			"{op: replace, path: /spec/template/metadata/annotations/preflight-image, value: 'registry.example.com/preflight:v1.2.3'}")), got)
 		if got["Namespace "+defaultNamespace] == nil {
 			t.Error("expected install.yaml to contain the Namespace")
 		}
 	})
 	t.Run("runtimes.yaml", func(t *testing.T) {
-		want := buildKustomization(t, "resources: [../runtimes]\nimages: [{name: preflight, newName: registry.example.com/preflight, newTag: v1.2.3}]")
+		want := buildKustomization(t, "resources: [../runtimes]")
 		expectEqualObjects(t, want, parseManifest(t, string(readFile(t, out, "runtimes.yaml"))))
 	})
 	t.Run("reproducible", func(t *testing.T) {

@@ -121,7 +121,7 @@ func TestBuildAndDeploy(t *testing.T) {
 
 	admin.Run(t, "kubectl apply -f artifacts/examples/plain.yaml")
 	env.WaitForState(t, "default", "plain", trainer.TrainJobComplete, "", 3*harness.Timeout)
-	pull(admin.Run(t, "kubectl get clustertrainingruntime torch-distributed-preflight -o 'jsonpath={..initContainers[0].image}'"))
+	pull(admin.Run(t, "kubectl -n trainjob-system get deployment trainjob-controller -o 'jsonpath={..preflight-image}'"))
 	admin.Run(t, "test -x preflight")
 
 	// Deploying again with an explicit tag pushes that tag and leaves the Deployment unchanged.

@@ -43,6 +43,8 @@ type Config struct {
 	DeadlineFrom trainer.DeadlineFrom
 	// SaveLogs specifies whether the logs of failed attempts are saved.
 	SaveLogs bool
+	// PreflightImage is the image of a preflight container for which the runtime specifies none.
+	PreflightImage string
 	// DrainTimeout is how long in-flight syncs may continue during shutdown.
 	DrainTimeout time.Duration
 }

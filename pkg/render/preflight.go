@@ -16,6 +16,10 @@ import (
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
+// DefaultPreflightImage is the preflight image if neither the runtime nor the controller specifies one. It is also what
+// clients render, because they do not know the controller's flags.
+const DefaultPreflightImage = "preflight"
+
 const (
 	// preflightVolume holds the preflight binary. The preflight container mounts it at preflightDir.
 	preflightVolume = "preflight"
@@ -27,9 +31,9 @@ const (
 // applyPreflight implements trainer.AnnotationPreflightInherit for the trainer job. It replaces the preflight container with
 // one that copies the binary out of its image, and one that runs the binary in the training container's environment. The pod's
 // effective requests and Kueue quota usage are unchanged, because init containers do not run concurrently.
-func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, claimedGPUs int64) field.ErrorList {
+func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *Runtime, claimedGPUs int64) field.ErrorList {
 	// Read the annotation from the runtime, because a TrainJob can patch the JobSet's annotations.
-	value := runtime.Template.Annotations[trainer.AnnotationPreflightInherit]
+	value := runtime.Spec.Template.Annotations[trainer.AnnotationPreflightInherit]
 	if value == "" || value == "false" {
 		return nil
 	}
@@ -54,12 +58,12 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	}
 
 	usesVolumeName := slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == preflightVolume })
-	if check.Image == "" || usesVolumeName || framework.FindContainer(pod.InitContainers, preflightInstaller) != nil {
+	if usesVolumeName || framework.FindContainer(pod.InitContainers, preflightInstaller) != nil {
 		return field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
-			"init container %s must specify the preflight image, and the pod must not have the volume %s or the init container %s, "+
-				"which the controller adds", trainer.ContainerPreflight, preflightVolume, preflightInstaller))}
+			"the pod must not have the volume %s or the init container %s, which the controller adds", preflightVolume, preflightInstaller))}
 	}
 
+	check.Image = cmp.Or(check.Image, runtime.PreflightImage, DefaultPreflightImage)
 	installer := newPreflightInstaller(check.DeepCopy(), node.DeepCopy())
 	inheritFromNode(check, node.DeepCopy(), preflightEnv(job, node, claimedGPUs))
 	applyDNSFallback(check, node)

@@ -30,6 +30,25 @@ func envValues(container corev1.Container) map[string]string {
 	return values
 }
 
+func TestPreflightImage(t *testing.T) {
+	for name, tc := range map[string]struct{ runtime, controller, want string }{
+		"default":             {want: DefaultPreflightImage},
+		"from the controller": {controller: "example.com/preflight:v2", want: "example.com/preflight:v2"},
+		"from the runtime":    {runtime: "example.com/checks:v7", controller: "example.com/preflight:v2", want: "example.com/checks:v7"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := trainJob()
+			runtime := loadRuntime(t, job, defaultPreflightRuntime)
+			runtime.PreflightImage = tc.controller
+			getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[0]).InitContainers[0].Image = tc.runtime
+
+			if got := trainerPod(t, mustRender(t, job, runtime)).InitContainers[0].Image; got != tc.want {
+				t.Errorf("got installer image %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
 func TestPreflightInherit(t *testing.T) {
 	pod := renderPreflight(t,
 		withTrainer(trainer.Trainer{

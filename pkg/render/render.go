@@ -30,6 +30,8 @@ type Runtime struct {
 	Labels      map[string]string
 	Annotations map[string]string
 	Spec        trainer.TrainingRuntimeSpec
+	// PreflightImage is the image of a preflight container that specifies none. Empty means DefaultPreflightImage.
+	PreflightImage string
 }
 
 // FromSnapshot converts a decoded snapshot to a Runtime. The result shares memory with r.
@@ -131,7 +133,7 @@ func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 		tooLarge(field.NewPath("spec", "template"), "the runtime", untrusted.CheckSize(&runtime.Spec)),
 	)
 	if len(errs) == 0 {
-		objects, errs = render(job, runtime.Name, &runtime.Spec)
+		objects, errs = render(job, &runtime)
 	}
 	if len(errs) == 0 {
 		errs = applyAttempt(objects.JobSet, job, runtime.Spec.RunPolicy)
@@ -154,7 +156,8 @@ func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 }
 
 // render implements Render. It stops at the first stage that fails, and returns all errors from that stage.
-func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.TrainingRuntimeSpec) (*Objects, field.ErrorList) {
+func render(job *trainer.TrainJob, source *Runtime) (*Objects, field.ErrorList) {
+	runtime := &source.Spec
 	if len(runtime.Template.Spec.ReplicatedJobs) == 0 {
 		return nil, field.ErrorList{field.Required(replicatedJobsPath, "must have at least one replicated job")}
 	}
@@ -217,7 +220,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		TrainerJob:              trainerJob,
 		Node:                    node,
 		Nodes:                   objects.Nodes,
-		RuntimeName:             runtimeName,
+		RuntimeName:             source.Name,
 		HasBackoffLimit:         limits.BackoffLimit != nil,
 		ProgressDeadlineSeconds: limits.ProgressDeadlineSeconds,
 		RuntimeCommand:          slices.Concat(node.Command, node.Args),
@@ -240,7 +243,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 	annotateIndexes(&js.Spec, policy, objects.TrainerJob)
 	defaultElasticSuccessPolicy(objects)
 
-	errs = applyPreflight(objects, job, runtime, in.ClaimedGPUs[objects.TrainerJob])
+	errs = applyPreflight(objects, job, source, in.ClaimedGPUs[objects.TrainerJob])
 	errs = append(errs, validatePodNames(scaleToMaxNodes(js, objects))...)
 	if len(errs) > 0 {
 		return nil, errs

@@ -115,17 +115,14 @@ func TestRuntimeKustomization(t *testing.T) {
 	}
 }
 
-// projectImage is the name prefix of this project's image. It omits the registry, which administrators configure.
-const projectImage = "preflight:"
-
 // An image without a registry or a pinned tag can resolve differently between clusters and over time.
 func TestDefaultRuntimeImages(t *testing.T) {
 	for _, name := range yamlFiles(t, defaultRuntimes) {
 		for _, rjob := range loadRuntime(t, trainJob(), name).Spec.Template.Spec.ReplicatedJobs {
 			pod := getPodSpec(&rjob)
 			for _, container := range append(append([]corev1.Container{}, pod.InitContainers...), pod.Containers...) {
-				if strings.HasPrefix(container.Image, projectImage) {
-					continue
+				if container.Name == trainer.ContainerPreflight && container.Image == "" {
+					continue // The controller supplies it, so that a release does not change the runtime.
 				}
 				registry, rest, found := strings.Cut(container.Image, "/")
 				_, tag, tagged := strings.Cut(rest, ":")

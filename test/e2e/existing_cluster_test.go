@@ -275,21 +275,20 @@ func (c *existingCluster) runtime(name string) trainer.TrainingRuntimeSpec {
 	return spec
 }
 
-// findPreflightImage returns the image of the flag or of the installed runtime. It skips the scenario if there is none,
-// because the image of the bundled runtime is not published.
+// findPreflightImage returns the image of the flag or of the installed controller. It skips the scenario if there is none,
+// because the default image is not published.
 func (c *existingCluster) findPreflightImage(a *acceptance) string {
 	if *preflightImage != "" {
 		return *preflightImage
 	}
-	installed, err := env.Trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Get(a.t.Context(), preflightRuntime, metav1.GetOptions{})
-	if err == nil {
-		for _, container := range firstPod(&installed.Spec).InitContainers {
-			if container.Name == "preflight" && strings.Contains(container.Image, "/") {
-				return container.Image
-			}
+	list, err := env.Core.AppsV1().Deployments("").List(a.t.Context(),
+		metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=trainjob-controller"})
+	if err == nil && len(list.Items) > 0 {
+		if image := list.Items[0].Spec.Template.Annotations["preflight-image"]; strings.Contains(image, "/") {
+			return image
 		}
 	}
-	a.summary = "No preflight image was found in ClusterTrainingRuntime " + preflightRuntime + ". Set PREFLIGHT_IMAGE."
+	a.summary = "The controller has no preflight image in a registry. Set PREFLIGHT_IMAGE."
 	a.t.Skip(a.summary)
 	return ""
 }

@@ -73,7 +73,7 @@ const (
 const (
 	// AnnotationPreflightInherit is an annotation in a runtime's spec.template.metadata. If it is "true", the
 	// binary in the image of the ContainerPreflight init container runs with the training container's image, resources,
-	// environment, mounts and security context.
+	// environment, mounts and security context. If the container specifies no image, the controller supplies one.
 	AnnotationPreflightInherit = "preflight.trainer.kubeflow.org/inherit"
 )
 

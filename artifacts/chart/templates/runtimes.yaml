@@ -14,9 +14,8 @@ Under helm template, lookup returns nothing and the runtimes are regular resourc
     "meta.helm.sh/release-namespace" .Release.Namespace }}
 {{- end }}
 
-{{- $preflight := .Values.runtimes.preflightImage | default (include "trainjob-controller.image" (dict "root" . "image" dict "name" "preflight")) }}
 {{- range $path := include "trainjob-controller.runtimes" . | fromYaml }}
-{{- $runtime := regexReplaceAll `image: preflight:\S+` ($.Files.Get $path) (printf "image: %q" $preflight) | fromYaml }}
+{{- $runtime := $.Files.Get $path | fromYaml }}
 {{- if and $.Values.runtimes.restricted (not $runtime.spec.mlPolicy.flux) }}
   {{- include "trainjob-controller.restrictRuntime" $runtime }}
 {{- end }}

@@ -23,6 +23,8 @@ spec:
         app.kubernetes.io/name: trainjob-controller
       annotations:
         kubectl.kubernetes.io/default-container: controller
+        # The value of --preflight-image. Unlike an argument, it can be set with `images:` in a kustomization.
+        preflight-image: preflight:v0.1.0
     spec:
       serviceAccountName: trainjob-controller
       automountServiceAccountToken: true
@@ -47,6 +49,7 @@ spec:
         args:
         - --logging-format=json
         - --leader-elect-resource-namespace=$(POD_NAMESPACE)
+        - --preflight-image=$(PREFLIGHT_IMAGE)
         # A failed leader is replaced within 9s + 2 × 2.2 × 1s, so a failover delays deadlines
         # and TTLs by less than 15s.
         - --leader-elect-lease-duration=9s
@@ -57,6 +60,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
+        - name: PREFLIGHT_IMAGE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.annotations['preflight-image']
         # 90% of the memory limit, so that Go collects garbage more often before the limit is reached.
         - name: GOMEMLIMIT
           value: 460MiB

@@ -10,3 +10,5 @@ resources:
 - metrics-service.yaml
 - disruption-budget.yaml
 - network-policy.yaml
+configurations:
+- kustomizeconfig.yaml

@@ -42,19 +42,20 @@ func NewControllerConfig(
 	}
 
 	return controller.Config{
-		KubeClient:    c.core,
-		TrainerClient: c.trainer,
-		JobSetClient:  c.jobSet,
-		DynamicClient: c.dynamic,
-		Informers:     shared.Informers,
-		SnapshotCache: runtimesnapshot.NewCache(),
-		Recorder:      newRecorder(ctx, events.core),
-		Clock:         clock.RealClock{},
-		Metrics:       m,
-		Namespace:     o.WatchNamespace,
-		DeadlineFrom:  deadlineFromValues[o.ActiveDeadlineFrom],
-		SaveLogs:      o.SaveLogs,
-		DrainTimeout:  leader.DrainTimeout(o.LeaderElection),
+		KubeClient:     c.core,
+		TrainerClient:  c.trainer,
+		JobSetClient:   c.jobSet,
+		DynamicClient:  c.dynamic,
+		Informers:      shared.Informers,
+		SnapshotCache:  runtimesnapshot.NewCache(),
+		Recorder:       newRecorder(ctx, events.core),
+		Clock:          clock.RealClock{},
+		Metrics:        m,
+		Namespace:      o.WatchNamespace,
+		DeadlineFrom:   deadlineFromValues[o.ActiveDeadlineFrom],
+		SaveLogs:       o.SaveLogs,
+		PreflightImage: o.PreflightImage,
+		DrainTimeout:   leader.DrainTimeout(o.LeaderElection),
 	}, shared, nil
 }
 

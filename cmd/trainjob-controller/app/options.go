@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/pflag"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,6 +27,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller/leader"
 	metricsserver "github.com/trainjob/controller/pkg/metrics/server"
 	"github.com/trainjob/controller/pkg/progress"
+	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/httpserver"
 )
@@ -57,6 +59,7 @@ type Options struct {
 	ExternalRuntimeKinds []string
 	ActiveDeadlineFrom   string
 	SaveLogs             bool
+	PreflightImage       string
 
 	BindAddress string
 	Profiling   bool
@@ -99,6 +102,7 @@ func NewOptions() *Options {
 		LifecycleSyncs:     20,
 		ActiveDeadlineFrom: "creation",
 		SaveLogs:           true,
+		PreflightImage:     render.DefaultPreflightImage,
 		BindAddress:        ":8080",
 		Metrics:            metricsserver.Options{Secure: true, BindAddress: ":8443"},
 		Webhook: WebhookOptions{
@@ -146,6 +150,8 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 			"each resume). Applies only to new TrainJobs.")
 	fs.BoolVar(&o.SaveLogs, "save-logs", o.SaveLogs,
 		"If true, save the end of the log of each failed attempt in a ConfigMap. Requires permission to get pods and pods/log.")
+	fs.StringVar(&o.PreflightImage, "preflight-image", o.PreflightImage,
+		"Image that contains the preflight binary, for runtimes whose preflight container specifies no image. Applies to new JobSets.")
 
 	fs = sections.FlagSet("serving")
 	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress,
@@ -219,6 +225,8 @@ func (o *Options) Validate() error {
 		check(!trainjob.IsBuiltInRuntimeKind(kind) && kind != trainjob.Kind, "external-runtime-kinds", entry, "must not be a built-in runtime kind")
 	}
 	check(deadlineFromValues[o.ActiveDeadlineFrom] != "", "active-deadline-from", o.ActiveDeadlineFrom, "must be creation or resume")
+	check(o.PreflightImage != "" && !strings.ContainsFunc(o.PreflightImage, unicode.IsSpace),
+		"preflight-image", o.PreflightImage, "must be an image reference, such as example.com/preflight:v1")
 	check(o.BindAddress == "0" || httpserver.IsAddress(o.BindAddress), "bind-address", o.BindAddress, "must be host:port, such as :8080, or 0")
 	check(!o.Profiling || o.BindAddress != "0", "profiling", o.Profiling, "requires a --bind-address")
 

@@ -221,6 +221,7 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 	}
 
 	effective := render.FromSnapshot(runtime)
+	effective.PreflightImage = c.PreflightImage
 	effective.Spec.RunPolicy = o.runPolicy
 	if o.withoutWorkerHook {
 		effective.Spec.MLPolicy = effective.Spec.MLPolicy.DeepCopy()

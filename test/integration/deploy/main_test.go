@@ -85,14 +85,18 @@ func renderDeployment(t *testing.T, path string) *appsv1.Deployment {
 func containerArgs(t *testing.T, d *appsv1.Deployment) []string {
 	t.Helper()
 	container := d.Spec.Template.Spec.Containers[0]
+	fields := map[string]string{"metadata.namespace": d.Namespace}
+	for key, value := range d.Spec.Template.Annotations {
+		fields["metadata.annotations['"+key+"']"] = value
+	}
 	var pairs []string
 	for _, v := range container.Env {
 		value := v.Value
 		if v.ValueFrom != nil {
-			if v.ValueFrom.FieldRef == nil || v.ValueFrom.FieldRef.FieldPath != "metadata.namespace" {
+			if v.ValueFrom.FieldRef == nil || fields[v.ValueFrom.FieldRef.FieldPath] == "" {
 				t.Fatalf("environment variable %s has an unsupported source: %+v", v.Name, v.ValueFrom)
 			}
-			value = d.Namespace
+			value = fields[v.ValueFrom.FieldRef.FieldPath]
 		}
 		pairs = append(pairs, "$("+v.Name+")", value)
 	}

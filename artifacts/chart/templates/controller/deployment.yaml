@@ -24,7 +24,9 @@ spec:
       {{- end }}
   template:
     metadata:
-      {{- $annotations := merge dict (.Values.podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" "controller") }}
+      {{- $preflight := .Values.runtimes.preflightImage | default (include "trainjob-controller.image" (dict "root" . "image" dict "name" "preflight")) }}
+      {{- $defaults := dict "kubectl.kubernetes.io/default-container" "controller" "preflight-image" $preflight }}
+      {{- $annotations := merge dict (.Values.podAnnotations | default dict) $defaults }}
       {{- include "trainjob-controller.metadata" (dict "root" . "labels" .Values.podLabels "annotations" $annotations) | nindent 6 }}
     spec:
       serviceAccountName: {{ .Values.serviceAccount.name }}
@@ -46,6 +48,7 @@ spec:
         args:
         - --logging-format=json
         - --leader-elect-resource-namespace=$(POD_NAMESPACE)
+        - --preflight-image=$(PREFLIGHT_IMAGE)
         - --leader-elect-lease-duration=9s
         - --leader-elect-renew-deadline=6s
         - --leader-elect-retry-period=1s
@@ -78,6 +81,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
+        - name: PREFLIGHT_IMAGE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.annotations['preflight-image']
         {{- include "trainjob-controller.goMemLimit" .Values | nindent 8 }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}

@@ -97,7 +97,7 @@ JobSet:
               - args:
                 - install
                 - --dest=/install
-                image: preflight:v0.1.0
+                image: preflight
                 name: preflight-install
                 resources:
                   requests:
