@@ -246,6 +246,11 @@ func copyForRerun(old *trainer.TrainJob, keep []string) (*trainer.TrainJob, []st
 	job.Annotations = maps.Clone(old.Annotations)
 	delete(job.Annotations, corev1.LastAppliedConfigAnnotation)
 
+	delete(job.Annotations, trainer.AnnotationPinnedImage)
+	if trainjob.HasPinnedImage(old) {
+		job.Spec.Trainer.Image = nil // The copy gets the current image of the runtime.
+	}
+
 	kept := sets.New(keep...).Insert(kueueKeyPrefixes...)
 	kept.Insert(trainer.AnnotationRunCommand, trainer.AnnotationGitCommit, trainer.AnnotationGitModified)
 	omitted := sets.New[string]()

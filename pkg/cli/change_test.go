@@ -40,6 +40,17 @@ func TestRerunOmitsGeneratedFields(t *testing.T) {
 	}
 }
 
+func TestRerunOmitsPinnedImage(t *testing.T) {
+	for pinned, want := range map[string]*string{"train:v1": nil, "train:v0": new("train:v1"), "": new("train:v1")} {
+		old := builders.TrainJob("bert", builders.Trainer(trainer.Trainer{Image: new("train:v1")}))
+		old.Annotations = map[string]string{trainer.AnnotationPinnedImage: pinned}
+		job, omitted := copyForRerun(old, nil)
+		if diff := cmp.Diff(want, job.Spec.Trainer.Image); diff != "" || len(job.Annotations)+len(omitted) > 0 {
+			t.Errorf("pinned image %q: got annotations %v, omitted keys %q and image (-want +got):\n%s", pinned, job.Annotations, omitted, diff)
+		}
+	}
+}
+
 func TestRerunOmitsControllerMetadata(t *testing.T) {
 	kept := map[string]string{
 		"team": "a", "example.com/cost-center": "7", "example.org/owner": "b", trainer.LabelKueueQueueName: "q",

@@ -31,6 +31,12 @@ func IsQueued(job *trainer.TrainJob) bool {
 	return job.Labels[trainer.LabelKueueQueueName] != ""
 }
 
+// HasPinnedImage reports whether admission, rather than the user, set spec.trainer.image.
+func HasPinnedImage(job *trainer.TrainJob) bool {
+	pinned := job.Annotations[trainer.AnnotationPinnedImage]
+	return pinned != "" && job.Spec.Trainer != nil && ptr.Deref(job.Spec.Trainer.Image, "") == pinned
+}
+
 // IsBeingDeleted reports whether the TrainJob has a deletion timestamp.
 func IsBeingDeleted(job *trainer.TrainJob) bool {
 	return !job.DeletionTimestamp.IsZero()

@@ -19,6 +19,7 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
 	var oldPatches []trainer.RuntimePatch
 	if old != nil {
 		oldPatches = old.Spec.RuntimePatches
+		restorePinnedImage(old, job)
 		if trainjob.IsQueued(job) {
 			review.revertKueueChanges(old, job)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // networkDeviceRegexp matches common extended resources that are not accelerators.
@@ -62,7 +63,8 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 // lacksTrainingCode reports whether the training container runs the default command of a general-purpose image. A runtime
 // with the framework label is general-purpose.
 func lacksTrainingCode(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, node *corev1.Container) bool {
-	usesGeneralPurposeImage := runtime.Metadata.Labels[trainer.LabelFramework] != "" && getTrainer(job).Image == nil
+	usesRuntimeImage := getTrainer(job).Image == nil || trainjob.HasPinnedImage(job)
+	usesGeneralPurposeImage := runtime.Metadata.Labels[trainer.LabelFramework] != "" && usesRuntimeImage
 	return usesGeneralPurposeImage && node != nil && len(node.Command)+len(node.Args) == 0
 }
 

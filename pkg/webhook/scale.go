@@ -11,7 +11,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/undecodable"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/pkg/validation"
@@ -19,21 +18,10 @@ import (
 
 // defaultNumNodes sets spec.trainer.numNodes of a new elastic TrainJob from its runtime. Without
 // that field the API server cannot serve the scale subresource.
-func (w *trainJobWebhook) defaultNumNodes(ctx context.Context, job *trainer.TrainJob) {
+func defaultNumNodes(job *trainer.TrainJob, policy *trainer.MLPolicy) {
 	overrides := ptr.Deref(job.Spec.Trainer, trainer.Trainer{})
-	if overrides.NumNodes != nil || trainjob.UsesExternalRuntime(job) {
-		return
-	}
-
-	runtime := w.getCachedRuntime(job)
-	if runtime == nil {
-		runtime, _ = w.getLiveRuntime(ctx, job) // Read errors are reported during validation.
-	}
-	if runtime == nil {
-		return
-	}
-
-	if policy := runtime.Spec.MLPolicy; policy != nil && policy.Torch != nil && policy.Torch.ElasticPolicy != nil {
+	isElastic := policy != nil && policy.Torch != nil && policy.Torch.ElasticPolicy != nil
+	if isElastic && overrides.NumNodes == nil {
 		overrides.NumNodes = ptr.To(ptr.Deref(policy.NumNodes, 1))
 		job.Spec.Trainer = &overrides
 	}

@@ -55,15 +55,35 @@ func (w *trainJobWebhook) mutate(ctx context.Context, request *admissionv1.Admis
 
 	defaulted := job.DeepCopy()
 	response.Warnings = validation.DefaultTrainJob(old, defaulted, w.Clock.Now())
-	if old == nil {
-		w.defaultNumNodes(ctx, defaulted)
+	if old == nil && !trainjob.UsesExternalRuntime(job) {
+		w.defaultFromRuntime(ctx, defaulted)
 	}
-	if operations := defaultingPatch(&job.Spec, &defaulted.Spec); len(operations) > 0 {
+
+	operations := defaultingPatch(&job.Spec, &defaulted.Spec)
+	operations = append(operations, fieldOperations("/metadata/annotations", job.Annotations, defaulted.Annotations)...)
+	if len(operations) > 0 {
 		response.PatchType = ptr.To(admissionv1.PatchTypeJSONPatch)
 		response.Patch, err = json.Marshal(operations)
 	}
 
 	return response, err
+}
+
+// defaultFromRuntime applies the defaults that a new TrainJob gets from its runtime.
+func (w *trainJobWebhook) defaultFromRuntime(ctx context.Context, job *trainer.TrainJob) {
+	// A pinned image is immutable, and the runtime may have been updated just before the TrainJob was created.
+	runtime := w.getCachedRuntime(job)
+	mayNeedNumNodes := runtime == nil && ptr.Deref(job.Spec.Trainer, trainer.Trainer{}).NumNodes == nil
+	if mayNeedNumNodes || validation.NeedsPinnedImage(job) {
+		if live, err := w.getLiveRuntime(ctx, job); err == nil {
+			runtime = live
+		}
+	}
+
+	if runtime != nil { // Validation reports a runtime that is missing or cannot be read.
+		defaultNumNodes(job, runtime.Spec.MLPolicy)
+		validation.PinImage(job, &runtime.Spec)
+	}
 }
 
 func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {

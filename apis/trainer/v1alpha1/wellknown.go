@@ -77,6 +77,10 @@ const (
 	AnnotationPreflightInherit = "preflight.trainer.kubeflow.org/inherit"
 )
 
+// AnnotationPinnedImage is the TrainJob annotation that holds the image that admission copied from the runtime to
+// spec.trainer.image. It distinguishes that image from one that the user specified.
+const AnnotationPinnedImage = "trainer.kubeflow.org/pinned-image"
+
 // EnvAttempt is the environment variable that holds the value of LabelAttempt in the training containers.
 const EnvAttempt = "TRAINJOB_ATTEMPT"
 
