@@ -49,3 +49,24 @@ webhooks:
   sideEffects: None
   failurePolicy: Fail
   timeoutSeconds: 5
+# Warns if Kueue would requeue running TrainJobs. It never denies an update, so its failures are ignored.
+- name: warn-runtime.trainer.kubeflow.org
+  clientConfig:
+    service:
+      name: trainjob-controller-webhook
+      namespace: trainjob-system
+      path: /warn-runtime
+      port: 443
+  rules:
+  - apiGroups: [trainer.kubeflow.org]
+    apiVersions: [v1alpha1]
+    operations: [UPDATE]
+    resources: [trainingruntimes, clustertrainingruntimes]
+    scope: "*"
+  matchConditions:
+  - name: spec-changed
+    expression: "request.operation == 'CREATE' || !has(object.spec) || !has(oldObject.spec) || object.spec != oldObject.spec"
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Ignore
+  timeoutSeconds: 5

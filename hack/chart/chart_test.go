@@ -255,7 +255,7 @@ func TestValues(t *testing.T) {
 		},
 		{"networkPolicy: {webhookFrom: [{ipBlock: {cidr: 10.0.0.0/28}}]}", "NetworkPolicy" + name, "{.spec.ingress[1]..cidr}", "10.0.0.0/28"},
 		{"networkPolicy: {metricsFrom: []}", "NetworkPolicy" + name, "{.spec.ingress..port}", "webhook"},
-		{"webhook: {failurePolicy: Ignore}", "ValidatingWebhookConfiguration trainjob-controller", "{..failurePolicy}", "Ignore Ignore"},
+		{"webhook: {failurePolicy: Ignore}", "ValidatingWebhookConfiguration trainjob-controller", "{..failurePolicy}", "Ignore Ignore Ignore"},
 		{"monitoring: {serviceMonitor: {enabled: true, labels: {team: ml}}}", "ServiceMonitor" + name, team, "ml"},
 		{"monitoring: {prometheusRule: {enabled: true, labels: {team: ml}}}", "PrometheusRule" + name, team, "ml"},
 		{

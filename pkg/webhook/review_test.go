@@ -38,6 +38,7 @@ type clusterState struct {
 	unavailable  bool // All API requests fail.
 	forbidden    bool // Reading runtimes is forbidden.
 	progress     bool // The progress server is enabled.
+	clientCA     bool // The server authenticates its clients.
 }
 
 type fixture struct {
@@ -52,6 +53,7 @@ func (w clusterState) start(t testing.TB) fixture {
 		return cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc})
 	}
 	clusterScoped, namespaced, configMaps := indexer(), indexer(), indexer()
+	trainJobs := indexer()
 	for _, object := range w.cached {
 		into := configMaps
 		switch object.(type) {
@@ -59,6 +61,8 @@ func (w clusterState) start(t testing.TB) fixture {
 			into = clusterScoped
 		case *trainer.TrainingRuntime:
 			into = namespaced
+		case *trainer.TrainJob:
+			into = trainJobs
 		}
 		if err := into.Add(object); err != nil {
 			t.Fatal(err)
@@ -86,15 +90,17 @@ func (w clusterState) start(t testing.TB) fixture {
 		f.core.PrependReactor("*", "*", fail)
 	}
 	f.handler = NewHandler(Config{
-		ClusterRuntimes: trainerlisters.NewClusterTrainingRuntimeLister(clusterScoped),
-		Runtimes:        trainerlisters.NewTrainingRuntimeLister(namespaced),
-		Snapshots:       corelisters.NewConfigMapLister(configMaps),
-		Trainer:         f.trainer.TrainerV1alpha1(),
-		ConfigMaps:      f.core.CoreV1(),
-		ExternalKinds:   sets.New(trainer.Kind("External")),
-		Progress:        w.progress,
-		Clock:           clocktesting.NewFakePassiveClock(builders.Time(60)),
-		Metrics:         metrics.NewWebhook(Paths()...),
+		ClusterRuntimes:      trainerlisters.NewClusterTrainingRuntimeLister(clusterScoped),
+		Runtimes:             trainerlisters.NewTrainingRuntimeLister(namespaced),
+		TrainJobs:            trainerlisters.NewTrainJobLister(trainJobs),
+		AuthenticatesClients: w.clientCA,
+		Snapshots:            corelisters.NewConfigMapLister(configMaps),
+		Trainer:              f.trainer.TrainerV1alpha1(),
+		ConfigMaps:           f.core.CoreV1(),
+		ExternalKinds:        sets.New(trainer.Kind("External")),
+		Progress:             w.progress,
+		Clock:                clocktesting.NewFakePassiveClock(builders.Time(60)),
+		Metrics:              metrics.NewWebhook(Paths()...),
 	})
 	return f
 }

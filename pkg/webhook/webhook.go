@@ -32,17 +32,19 @@ const (
 	PathMutateTrainJob   = "/mutate-trainjob"
 	PathValidateTrainJob = "/validate-trainjob"
 	PathValidateRuntime  = "/validate-runtime"
+	PathWarnRuntime      = "/warn-runtime"
 )
 
 // Paths returns the paths of all webhooks.
 func Paths() []string {
-	return []string{PathMutateTrainJob, PathValidateTrainJob, PathValidateRuntime}
+	return []string{PathMutateTrainJob, PathValidateTrainJob, PathValidateRuntime, PathWarnRuntime}
 }
 
 // Config holds the dependencies of the webhooks.
 type Config struct {
 	ClusterRuntimes trainerlisters.ClusterTrainingRuntimeLister
 	Runtimes        trainerlisters.TrainingRuntimeLister
+	TrainJobs       trainerlisters.TrainJobLister
 	Snapshots       corelisters.ConfigMapLister
 	// Trainer and ConfigMaps are used to read from the API server, bypassing the cache, before a request is denied.
 	Trainer    trainerclient.TrainerV1alpha1Interface
@@ -50,6 +52,8 @@ type Config struct {
 
 	// ExternalKinds are the allowed kinds of external runtimes.
 	ExternalKinds sets.Set[schema.GroupKind]
+	// AuthenticatesClients specifies whether the server accepts requests only from the API server.
+	AuthenticatesClients bool
 	// Progress specifies whether the progress server is enabled.
 	Progress bool
 	Clock    clock.PassiveClock
@@ -59,11 +63,13 @@ type Config struct {
 // NewHandler returns a handler that serves all webhooks.
 func NewHandler(config Config) http.Handler {
 	jobs := &trainJobWebhook{Config: config}
+	requeues := &requeueWebhook{Config: config}
 	limits := newLimits(maxConcurrentReviews, maxLargeBodies)
 	webhooks := map[string]admitFunc{
 		PathMutateTrainJob:   jobs.mutate,
 		PathValidateTrainJob: jobs.validate,
 		PathValidateRuntime:  validateRuntime,
+		PathWarnRuntime:      requeues.warn,
 	}
 
 	mux := http.NewServeMux()
@@ -75,10 +81,8 @@ func NewHandler(config Config) http.Handler {
 
 // validateRuntime validates TrainingRuntimes and ClusterTrainingRuntimes, which have the same schema.
 func validateRuntime(_ context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
-	kind := trainer.TrainingRuntimeKind
-	if request.Resource.Resource == "clustertrainingruntimes" {
-		kind = trainer.ClusterTrainingRuntimeKind
-	} else if err := checkResource(request, "trainingruntimes"); err != nil {
+	kind, err := runtimeKind(request)
+	if err != nil {
 		return admissionv1.AdmissionResponse{}, err
 	}
 
@@ -96,6 +100,14 @@ func validateRuntime(_ context.Context, request *admissionv1.AdmissionRequest) (
 	}
 
 	return toResponse(kind, runtime, validation.ValidateRuntime(&runtime.ObjectMeta, &runtime.Spec))
+}
+
+// runtimeKind returns the kind of the runtime in a request, or an error if the request is for another resource.
+func runtimeKind(request *admissionv1.AdmissionRequest) (string, error) {
+	if request.Resource.Resource == "clustertrainingruntimes" {
+		return trainer.ClusterTrainingRuntimeKind, nil
+	}
+	return trainer.TrainingRuntimeKind, checkResource(request, "trainingruntimes")
 }
 
 // checkResource returns an error if the webhook configuration routed an unexpected resource to this webhook.

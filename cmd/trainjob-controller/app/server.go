@@ -107,15 +107,17 @@ func (s *servers) certConfig(c *clients, m *metrics.Webhook) cert.Config {
 
 func (s *servers) webhookConfig(c *clients, m *metrics.Webhook) webhook.Config {
 	return webhook.Config{
-		ClusterRuntimes: s.informers.clusterRuntimes.Lister(),
-		Runtimes:        s.informers.runtimes.Lister(),
-		Snapshots:       s.informers.ConfigMaps.Lister(),
-		Trainer:         c.trainer.TrainerV1alpha1(),
-		ConfigMaps:      c.core.CoreV1(),
-		ExternalKinds:   s.externalKinds(),
-		Progress:        s.Progress.Enabled,
-		Clock:           clock.RealClock{},
-		Metrics:         m,
+		ClusterRuntimes:      s.informers.clusterRuntimes.Lister(),
+		Runtimes:             s.informers.runtimes.Lister(),
+		TrainJobs:            s.informers.TrainJobs.Lister(),
+		Snapshots:            s.informers.ConfigMaps.Lister(),
+		Trainer:              c.trainer.TrainerV1alpha1(),
+		ConfigMaps:           c.core.CoreV1(),
+		ExternalKinds:        s.externalKinds(),
+		AuthenticatesClients: s.Webhook.ClientCAFile != "",
+		Progress:             s.Progress.Enabled,
+		Clock:                clock.RealClock{},
+		Metrics:              m,
 	}
 }
 

@@ -70,7 +70,8 @@ func triggerReconcile(t *testing.T, namespace, name string) {
 type workload struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              struct {
-		PodSets []struct {
+		Priority int32 `json:"priority"`
+		PodSets  []struct {
 			Name     string                 `json:"name"`
 			Count    int32                  `json:"count"`
 			Template corev1.PodTemplateSpec `json:"template"`

@@ -54,7 +54,7 @@ func setCABundle(t *testing.T, caBundle []byte) {
 		t.Fatal(err)
 	}
 	if _, err := api.ValidatingWebhookConfigurations().Patch(t.Context(), harness.WebhookName, types.StrategicMergePatchType,
-		patch(hook("validate-trainjob"), hook("validate-runtime")), metav1.PatchOptions{}); err != nil {
+		patch(hook("validate-trainjob"), hook("validate-runtime"), hook("warn-runtime")), metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }

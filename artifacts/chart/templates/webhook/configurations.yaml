@@ -7,7 +7,7 @@ clientConfig:
     port: 443
 admissionReviewVersions: [v1]
 sideEffects: None
-failurePolicy: {{ .root.Values.webhook.failurePolicy }}
+failurePolicy: {{ .failurePolicy | default .root.Values.webhook.failurePolicy }}
 timeoutSeconds: 5
 matchConditions:
 - name: spec-changed
@@ -63,4 +63,12 @@ webhooks:
   - name: not-a-chart-runtime
     expression: {{ printf "request.resource.resource != 'clustertrainingruntimes' || !(request.name in %s)" (toJson $names) | quote }}
   {{- end }}
+- name: warn-runtime.trainer.kubeflow.org
+  rules:
+  - apiGroups: [trainer.kubeflow.org]
+    apiVersions: [v1alpha1]
+    operations: [UPDATE]
+    resources: [trainingruntimes, clustertrainingruntimes]
+    scope: "*"
+  {{- include "trainjob-controller.webhook" (dict "root" . "path" "/warn-runtime" "failurePolicy" "Ignore") | nindent 2 }}
 {{- end }}

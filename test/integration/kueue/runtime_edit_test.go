@@ -1,0 +1,199 @@
+package kueue
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/generated/clientset/versioned"
+	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/test/util/builders"
+	"github.com/trainjob/controller/test/util/harness"
+)
+
+type warnings []string
+
+func (w *warnings) HandleWarningHeaderWithContext(_ context.Context, _ int, _, text string) {
+	*w = append(*w, text)
+}
+
+// updateRuntime updates a runtime, and returns the warnings.
+func updateRuntime(t *testing.T, runtime *trainer.TrainingRuntime, options metav1.UpdateOptions) string {
+	t.Helper()
+	var got warnings
+	config := env.Cluster.RESTConfig()
+	config.WarningHandlerWithContext = &got
+	client, err := versioned.NewForConfig(config)
+	harness.Must(t, err)
+	_, err = client.TrainerV1alpha1().TrainingRuntimes(runtime.Namespace).Update(t.Context(), runtime, options)
+	harness.Must(t, err)
+	return strings.Join(got, "\n")
+}
+
+func podSpec(spec *trainer.TrainingRuntimeSpec, rjob string) *corev1.PodSpec {
+	return &framework.FindReplicatedJob(&spec.Template.Spec, rjob).Template.Spec.Template.Spec
+}
+
+// waitForKueueToCompare returns once Kueue has compared TrainJob "a" with the current runtime. Kueue updates the priority of a
+// Workload only after it has found that the Workload matches, or has replaced it.
+func waitForKueueToCompare(t *testing.T, namespace string) {
+	t.Helper()
+	class := namespace + "-high"
+	env.CreateKueueObject(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+class+`}, value: 2}`)
+	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), "a", types.MergePatchType,
+		fmt.Appendf(nil, `{"metadata":{"labels":{"kueue.x-k8s.io/priority-class":%q}}}`, class), metav1.PatchOptions{})
+	harness.Must(t, err)
+	harness.Eventually(t, 2*harness.Timeout, func() string {
+		if w := getWorkload(t, namespace, "a"); w == nil || w.Spec.Priority != 2 {
+			triggerReconcile(t, namespace, "a")
+			return "Kueue has not updated the priority of the Workload"
+		}
+		return ""
+	})
+}
+
+// An update gets a warning if and only if Kueue then requeues the TrainJob.
+func TestRuntimeEdit(t *testing.T) {
+	t.Parallel()
+	setImage := func(rjob string) func(*trainer.TrainingRuntimeSpec) {
+		return func(spec *trainer.TrainingRuntimeSpec) {
+			podSpec(spec, rjob).Containers[0].Image = "example.com/new:v2"
+		}
+	}
+	setNumNodes := func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.NumNodes = new(int32(3)) }
+	twoNodes := &trainer.Trainer{NumNodes: new(int32(2))}
+	withPreflight := builders.TorchSpec()
+	withPreflight.Template.Annotations = map[string]string{trainer.AnnotationPreflightInherit: "true"}
+	podSpec(&withPreflight, "node").InitContainers = []corev1.Container{{Name: trainer.ContainerPreflight}}
+
+	cases := map[string]struct {
+		spec      trainer.TrainingRuntimeSpec
+		overrides *trainer.Trainer
+		edit      func(*trainer.TrainingRuntimeSpec)
+		requeues  bool
+	}{
+		"training image": {spec: withPreflight, edit: setImage("node")},
+		"overridden fields and pod settings": {
+			spec: builders.TorchSpec(),
+			overrides: &trainer.Trainer{
+				NumNodes:         new(int32(1)),
+				Command:          []string{"mine"},
+				ResourcesPerNode: &corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: *newQuantity(1)}},
+			},
+			edit: func(spec *trainer.TrainingRuntimeSpec) {
+				*spec = harness.WithBackoffLimit(withCPU(*spec, "200m"), 3)
+				setNumNodes(spec)
+				pod := podSpec(spec, "node")
+				pod.Containers[0].Command = []string{"new"}
+				pod.Tolerations = []corev1.Toleration{{Key: "new", Operator: corev1.TolerationOpExists}}
+			},
+		},
+		"environment variable": {
+			spec: builders.TorchSpec(),
+			edit: func(spec *trainer.TrainingRuntimeSpec) {
+				podSpec(spec, "node").Containers[0].Env = []corev1.EnvVar{{Name: "NEW", Value: "1"}}
+			},
+			requeues: true,
+		},
+		"number of nodes":    {spec: builders.TorchSpec(), edit: setNumNodes, requeues: true},
+		"initializer image":  {spec: builders.InitializerSpec(), edit: setImage(trainer.StepDatasetInitializer), requeues: true},
+		"MPI launcher image": {spec: builders.MPISpec(), overrides: twoNodes, edit: setImage("launcher")},
+		"MPI worker image":   {spec: builders.MPISpec(), overrides: twoNodes, edit: setImage("node"), requeues: true},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			namespace := env.Namespace(t)
+			createQueues(t, namespace, "spot")
+			low := namespace + "-low"
+			env.CreateKueueObject(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+low+`}, value: 1}`)
+			runtime := env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(tc.spec), "100m"))
+			createQueuedTrainJob(t, namespace, "a", harness.KueuePriority(low), func(job *trainer.TrainJob) { job.Spec.Trainer = tc.overrides })
+			env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Timeout)
+			first := getWorkload(t, namespace, "a").UID
+			pods := activePodUIDs(t, namespace)
+
+			tc.edit(&runtime.Spec)
+			for _, dryRun := range [][]string{{metav1.DryRunAll}, nil} {
+				got := updateRuntime(t, runtime, metav1.UpdateOptions{DryRun: dryRun})
+				if strings.Contains(got, "requeue 1 running TrainJob(s) ("+namespace+"/a)") != tc.requeues {
+					t.Errorf("dry run %q: got warnings %q, want a warning about the TrainJob: %t", dryRun, got, tc.requeues)
+				}
+			}
+
+			if tc.requeues {
+				harness.Eventually(t, 2*harness.Timeout, func() string {
+					if w := getWorkload(t, namespace, "a"); w != nil && w.UID == first {
+						triggerReconcile(t, namespace, "a")
+						return "Kueue has not replaced the Workload"
+					}
+					return ""
+				})
+				return
+			}
+
+			waitForKueueToCompare(t, namespace)
+			if got := activePodUIDs(t, namespace); getWorkload(t, namespace, "a").UID != first || !slices.Equal(got, pods) {
+				t.Errorf("Kueue requeued the TrainJob: got pods %v, want %v", got, pods)
+			}
+		})
+	}
+}
+
+func activePodUIDs(t *testing.T, namespace string) []types.UID {
+	t.Helper()
+	var uids []types.UID
+	for _, pod := range env.ListActivePods(t, namespace, "a", "node") {
+		uids = append(uids, pod.UID)
+	}
+	slices.Sort(uids)
+	return uids
+}
+
+// With a default LocalQueue, the manifest has neither the label nor the image.
+func TestPinnedImageWithDefaultQueue(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	env.CreateKueueObject(t, "localqueues", namespace, `{kind: LocalQueue, metadata: {name: default}, spec: {clusterQueue: `+namespace+`}}`)
+	runtime := env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "100m"))
+	image := podSpec(&runtime.Spec, "node").Containers[0].Image
+
+	shell := env.NewShell(t)
+	applies := map[string]string{"client": "", "server": "--server-side"}
+	for name, flag := range applies {
+		shell.Write(t, name+".yaml", fmt.Sprintf("apiVersion: %s\nkind: TrainJob\nmetadata: {name: %s, namespace: %s}\n"+
+			"spec: {runtimeRef: {kind: TrainingRuntime, name: %s}}\n", trainer.SchemeGroupVersion, name, namespace, runtime.Name))
+		harness.Eventually(t, harness.Timeout, func() string {
+			out, _ := env.TryKubectl(t.Context(), "create", "--dry-run=server", "-o", "yaml", "-f", shell.Path(name+".yaml"))
+			if !strings.Contains(out, trainer.LabelKueueQueueName) {
+				return "Kueue has not observed the runtime and the default queue: " + out
+			}
+			return ""
+		})
+		shell.Run(t, "kubectl apply "+flag+" -f "+name+".yaml")
+		env.WaitForState(t, namespace, name, trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Timeout)
+	}
+
+	podSpec(&runtime.Spec, "node").Containers[0].Image = "example.com/new:v2"
+	if got := updateRuntime(t, runtime, metav1.UpdateOptions{}); got != "" {
+		t.Errorf("got warnings %q, want none", got)
+	}
+
+	for name, flag := range applies {
+		before := env.TrainJob(t, namespace, name).Generation
+		shell.Run(t, "kubectl apply "+flag+" -f "+name+".yaml")
+		job := env.TrainJob(t, namespace, name)
+		if !trainjob.HasPinnedImage(job) || *job.Spec.Trainer.Image != image || job.Generation != before {
+			t.Errorf("%s-side apply: got generation %d and %+v, want generation %d and the pinned image %s", name, job.Generation, job, before, image)
+		}
+	}
+}
