@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
-	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 	"github.com/trainjob/controller/test/util/builders"
@@ -78,18 +77,12 @@ func TestCauseFromLog(t *testing.T) {
 		f.expectRestartWithLog()
 	})
 
-	runWithFixture(t, "the log is saved although the Job and pod watches have missed the failure", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "the log is saved although the pod watch has missed the failure", func(t *testing.T, f *fixture) {
 		respond := f.setupLogs()
-		f.editJobSet(builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Failed: 1}), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
-
-		js := f.jobSet()
-		f.DeleteLive(builders.Pod(js, "p0"), builders.Pod(js, "p1"))
-		f.SetLive(builders.Pod(js, "p1", f.aborted), f.failingJob())
-		for range 2 {
-			f.syncAndWait()
-			f.Step(podWatchTimeout)
-		}
-		ct.Expect(t, "restarts before the log is read", 0, f.job().Status.Restarts)
+		f.failJobSet(f.exited(1))
+		f.Delete(builders.Pod(f.jobSet(), "p1"))
+		f.SetLive(builders.Pod(f.jobSet(), "p1", f.aborted))
+		ct.Expect(t, "delay", 2*time.Second, f.syncAndWait())
 
 		close(respond)
 		synctest.Wait()

@@ -2,8 +2,10 @@ package recovery
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -66,6 +68,18 @@ func TestSavedLogs(t *testing.T) {
 
 		f.waitForSavedLog(2, "<==\nsecond\n")
 		f.waitForSavedLog(1, "<\nHF_TOKEN=(masked)\n")
+	})
+
+	run("the first read fails", func(_ *testing.T, f fixture) {
+		var reads atomic.Int32
+		f.abortWithLog(1, func() string {
+			if reads.Add(1) == 1 {
+				panic(http.ErrAbortHandler)
+			}
+			return "second read\n"
+		})
+
+		f.waitForSavedLog(1, "<==\nsecond read\n")
 	})
 
 	run("the kubelet never responds", func(t *testing.T, f fixture) {
