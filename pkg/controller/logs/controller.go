@@ -87,12 +87,12 @@ func (c *Controller) Run(ctx context.Context) { c.queue.Run(ctx, workers) }
 // Observe requests the log of a new root cause, and drops the logs that are no longer needed. Call it first in every sync.
 func (c *Controller) Observe(a Attempt) {
 	state := c.state.Get(a.Job)
-	wantsLog := c.wantsLog(a)
+	cause := c.findCause(a)
 
 	// Once the attempt is ending, its logs stay even if a stale cache shows no cause.
 	isCurrent := a.JobSet != nil && a.JobSet.UID == state.jobSet
 	isRecorded := trainjob.IsFinished(a.Job) || trainjob.AttemptEnded(&a.Job.Status, a.JobSet)
-	isNeeded := wantsLog || !state.deadline.IsZero()
+	isNeeded := cause != nil || !state.deadline.IsZero()
 	if !isCurrent || isRecorded || !isNeeded {
 		state = jobState{requests: slices.DeleteFunc(slices.Clone(state.requests), func(r *request) bool { return !r.isUnsaved() })}
 	}
@@ -102,11 +102,10 @@ func (c *Controller) Observe(a Attempt) {
 	} else {
 		c.state.Update(a.Job, func(stored *jobState) { *stored = state })
 	}
-	if !wantsLog {
+	if cause == nil {
 		return
 	}
 
-	cause := a.Decision.LastFailure
 	limit := maxEarlyReads
 	if cause.Reason == trainer.FailurePeerFailed {
 		limit = 1 // Leave the other reads for the real cause, which usually follows.
@@ -119,7 +118,8 @@ func (c *Controller) Observe(a Attempt) {
 // ReadBeforeEnd requests the logs of the root cause and the suspects, if the decision ends the attempt. It returns how much longer
 // the status write should wait for them, or zero.
 func (c *Controller) ReadBeforeEnd(a Attempt, now time.Time) time.Duration {
-	if !c.wantsLog(a) || !a.Decision.EndsWithFailure() {
+	cause := c.findCause(a)
+	if cause == nil || !a.Decision.EndsWithFailure() {
 		return 0
 	}
 
@@ -133,7 +133,7 @@ func (c *Controller) ReadBeforeEnd(a Attempt, now time.Time) time.Duration {
 	})
 
 	var wait time.Duration
-	for _, failure := range append([]*trainer.Failure{a.Decision.LastFailure}, a.Decision.Suspects...) {
+	for _, failure := range append([]*trainer.Failure{cause}, a.Decision.Suspects...) {
 		if r := c.request(a, failure); r != nil && r.result.Load() == nil {
 			wait = max(deadline.Sub(now), 0)
 		}
@@ -144,11 +144,12 @@ func (c *Controller) ReadBeforeEnd(a Attempt, now time.Time) time.Duration {
 
 // Save saves the log of the root cause once it has been read, if the decision ends the attempt. The decision must be confirmed.
 func (c *Controller) Save(a Attempt) {
-	if !c.wantsLog(a) || !a.Decision.EndsWithFailure() {
+	cause := c.findCause(a)
+	if cause == nil || !a.Decision.EndsWithFailure() {
 		return
 	}
 
-	if r := c.request(a, a.Decision.LastFailure); r != nil && !r.shouldSave.Swap(true) {
+	if r := c.request(a, cause); r != nil && !r.shouldSave.Swap(true) {
 		c.queue.Add(r.key)
 	}
 }
@@ -168,16 +169,35 @@ func (c *Controller) Errors(job *trainer.TrainJob) []*recovery.LogError {
 // Forget drops the state of a TrainJob.
 func (c *Controller) Forget(key cache.ObjectName) { c.state.Delete(key) }
 
-// wantsLog reports whether the attempt has a root cause that a log can explain.
-func (c *Controller) wantsLog(a Attempt) bool {
+// findCause returns the failure of the current attempt that a log can explain, or nil.
+func (c *Controller) findCause(a Attempt) *trainer.Failure {
 	cause := a.Decision.LastFailure
 	if !c.config.SaveLogs || cause == nil || !trainjob.IsSingleAttempt(a.JobSet) || trainjob.IsBeingDeleted(a.Job) {
-		return false
+		return nil
 	}
 
-	hasLog := !trainjob.IsDisruption(cause.Category) && cause.Category != trainer.CategoryUnschedulable
+	switch {
+	case cause.Attempt != trainjob.JobSetAttempt(a.JobSet):
+		return nil
+	case cause.Reason == trainer.FailureDeleted:
+		// After an interrupted watch, the deletion that followed a crash can appear to have preceded it.
+		return firstError(a.Children.Pods)
+	case trainjob.IsDisruption(cause.Category), cause.Category == trainer.CategoryUnschedulable:
+		return nil
+	}
 
-	return hasLog && cause.Attempt == trainjob.JobSetAttempt(a.JobSet)
+	return cause
+}
+
+// firstError returns the failure of the first pod that has failed by itself with anything but a peer error, or nil.
+func firstError(pods []*podinfo.Pod) *trainer.Failure {
+	for _, pod := range pods {
+		if f := pod.Failure; f != nil && !trainjob.IsDisruption(f.Category) && f.Reason != trainer.FailurePeerFailed {
+			return pod.Identify(*f)
+		}
+	}
+
+	return nil
 }
 
 // request returns the request for the log of a failure, and enqueues it if it is new. It returns nil if none of the attempt's Jobs

@@ -226,6 +226,18 @@ func TestSave(t *testing.T) {
 		ct.ExpectContains(t, f.logs()[1], "output of a-node-0-0")
 	})
 
+	for message, wantLog := range map[string]bool{"Aborted": true, "RuntimeError: Connection closed by peer": false} {
+		run(t, "a deletion appears to have preceded "+message, func(t *testing.T, f *fixture) {
+			a := f.fail(1, func(pod *corev1.Pod) {
+				exit := &corev1.ContainerStateTerminated{ExitCode: 1, Message: message}
+				pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "node", State: corev1.ContainerState{Terminated: exit}}}
+			})
+			a.Decision.LastFailure = &trainer.Failure{Category: trainer.CategoryDisruption, Reason: trainer.FailureDeleted, Attempt: 1}
+			f.end(a)
+			ct.Expect(t, "saved", wantLog, strings.Contains(f.logs()[1], "output of a-node-0-1"))
+		})
+	}
+
 	run(t, "saves the termination message without permission to read the log", func(t *testing.T, f *fixture) {
 		a := f.fail(1)
 		a.Decision.LastFailure.Message = "KeyError: 1"
