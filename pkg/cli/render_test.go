@@ -223,7 +223,8 @@ func TestRenderErrors(t *testing.T) {
 		"duplicate field": {map[string]string{"a": jobYAML + "kind: TrainJob\n"}, []string{"a"},
 			[]string{"a: strict decoding error: yaml: unmarshal errors:", `  line 5: key "kind" already set in map`}},
 		"wrong field type": {map[string]string{"a": strings.ReplaceAll(jobYAML, "spec: {", "spec: {suspend: perhaps, ")}, []string{"a"},
-			[]string{"a: json: cannot unmarshal string into Go struct field TrainJobSpec.spec.suspend of type bool"}},
+			[]string{"a: TrainJob research/bert cannot be decoded: " +
+				"json: cannot unmarshal string into Go struct field TrainJobSpec.spec.suspend of type bool"}},
 		"invalid YAML": {map[string]string{"a": "kind: x\n y: ["}, []string{"a"},
 			[]string{"a: error converting YAML to JSON: yaml: line 2: mapping values are not allowed in this context"}},
 		"missing kind": {map[string]string{"a": apiVersionYAML}, []string{"a"},
