@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -156,7 +157,8 @@ func (q *Queue) processNextWorkItem(ctx context.Context) bool {
 		return false
 	}
 
-	logger := klog.FromContext(ctx).WithValues("trainJob", klog.KRef(key.Parts()))
+	name, _, _ := strings.Cut(key.Name, "/") // The logs queue has several keys for one TrainJob.
+	logger := klog.FromContext(ctx).WithValues("trainJob", klog.KRef(key.Namespace, name))
 	start := q.config.Clock.Now()
 	requeueAfter, err := q.sync(klog.NewContext(ctx, logger), key)
 

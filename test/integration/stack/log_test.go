@@ -83,7 +83,7 @@ func TestLog(t *testing.T) {
 	expectLog(t, namespace, "expires", `"Deleted TrainJob" .* reason="TTLExpired"`)
 
 	// Each write that the API server has accepted has exactly one line.
-	notWrite := regexp.MustCompile(`^E|"(Recorded event|Cache is stale|TrainJob cannot proceed)`)
+	notWrite := regexp.MustCompile(`^E|"(Recorded event|Cache is stale|Cannot save the log|TrainJob cannot proceed)`)
 	harness.Eventually(t, harness.Timeout, func() string {
 		writes := slices.DeleteFunc(env.Writes(t, start, namespace), func(e cluster.AuditEvent) bool { return e.Code >= 400 })
 		lines := slices.DeleteFunc(logLines(t, namespace+"/"), notWrite.MatchString)
