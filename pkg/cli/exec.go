@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/tools/remotecommand"
+	"k8s.io/klog/v2"
 	"k8s.io/streaming/pkg/httpstream"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -57,6 +58,7 @@ func (c *cluster) stream(ctx context.Context, pod string, command []string, stdi
 	}
 
 	stderr := &truncatingBuffer{limit: maxStderrBytes}
+	ctx = klog.NewContext(ctx, klog.Logger{}) // The executor logs an error for each stream that a cancellation closes.
 	result := make(chan error, 1)
 	go func() {
 		result <- executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdin: stdin, Stdout: stdout, Stderr: stderr})

@@ -244,10 +244,18 @@ func testWorkdirCopy(t *testing.T) {
 	p.expectNoCopyPods()
 	env.Kubectl(t, "-n", p.namespace, "wait", "pod/abandoned", "--for=jsonpath={.status.phase}=Succeeded", "--timeout="+defaultTimeout.String())
 
-	// The training pod disappears during the transfer.
+	// No process stays behind in a training pod, and the pod can disappear during a transfer.
 	p.job = "running"
 	p.run("--workdir=results:job", "--nodes=1", "--", "echo started; exec sleep 3600").WaitFor("\nstarted\n")
 	pod := p.pod(0)
+	p.fetch("running:train.py")
+	command = p.user.Start(t, "cp", "running:out/large", dest).WaitFor(" of 1.0 GiB")
+	command.Interrupt()
+	command.ExpectExit(130)
+	harness.Eventually(t, defaultTimeout, func() string {
+		return regexp.MustCompile("Run by kubectl trainjob cp").FindString(listPodProcesses(t, string(pod.UID)))
+	})
+
 	command = p.user.Start(t, "cp", "running:out/large", dest).WaitFor(" of 1.0 GiB")
 	killProcess(t, pod, "sleep 3600")
 	command.ExpectExit(0, "trying again with a new pod")

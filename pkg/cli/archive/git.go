@@ -16,8 +16,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// gitTimeout limits each git command, which would wait forever for a named pipe in .git.
-const gitTimeout = 30 * time.Second
+// The limits on each git command. It would wait forever for a named pipe in .git, and a few objects can describe a huge tree.
+const (
+	gitTimeout        = 30 * time.Second
+	maxGitOutputBytes = 256 << 20
+)
 
 // checkout is what git has recorded about a working tree. It is empty if git is not installed or cannot read the repository.
 type checkout struct {
@@ -103,13 +106,13 @@ func git(ctx context.Context, dir string, env []string, args ...string) string {
 	// The user's own configuration can enable a file system monitor by a relative path, which is in the directory.
 	cmd := exec.CommandContext(ctx, "git", append([]string{"-C", dir, "-c", "core.fsmonitor="}, args...)...)
 	cmd.Env = append(os.Environ(), env...)
-
-	out, err := cmd.Output()
-	if err != nil {
+	out := &limitedBuffer{limit: maxGitOutputBytes}
+	cmd.Stdout = out
+	if cmd.Run() != nil {
 		return ""
 	}
 
-	return string(out)
+	return out.data.String()
 }
 
 // globalExcludeFile returns the path of the user's own ignore rules.
