@@ -149,7 +149,7 @@ func testWorkdirLoop(t *testing.T, restricted bool) {
 	p.job = "fixed"
 	p.edit("train.py", "version 1", "version 2")
 	p.write("snapshot.pt", "outdated")
-	second := run("--workdir=results:job", "--nodes=3").ExpectExit(0, "version 2, attempt 1: 3 processes", "not uploaded: snapshot.pt")
+	second := run("--workdir=results:job", "--nodes=3").ExpectExit(0, "version 2, attempt 1: 3 processes", "changed them: snapshot.pt")
 	t.Log(second.Output())
 
 	starts := regexp.MustCompile(`start at epoch (\d+)`).FindAllString(command.Stdout()+second.Stdout(), -1)

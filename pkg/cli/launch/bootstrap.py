@@ -158,7 +158,7 @@ def unpack(entries, run, durable):
         with contextlib.suppress(OSError):
             os.listdir(directory)  # An NFS client then forgets that the files were missing.
 
-    report("Not unpacked, because the directory has a version that was not uploaded", plan["keep"])
+    report("Not replaced, because a program has written or changed them", plan["keep"])
     report("Removed, because they are no longer uploaded", [name for name, _ in plan["remove"] if name not in plan["directories"]])
 
 

@@ -158,12 +158,12 @@ class WorkdirTest(unittest.TestCase):
         self.assertEqual(self.files(), written)
 
         self.pack({"train.py": "2", "model": "1", "fetched": "2", "out/": "", "out/a": "2", ".trainjob": ""})
-        self.assertIn("not uploaded: model, out\n", self.run_pod("b"))
+        self.assertIn("changed them: model, out\n", self.run_pod("b"))
         self.assertEqual(self.files(), {**written, "train.py": "2"})
 
         # The upload of an identical copy has not turned the program's file into code.
         self.pack({"train.py": "2", "fetched": "1"}, mode=0o755)
-        self.assertIn("not uploaded: fetched\n", self.run_pod("c", "test -x train.py"))
+        self.assertIn("changed them: fetched\n", self.run_pod("c", "test -x train.py"))
 
     def test_bytecode_of_old_code_is_not_used(self):
         for run in "1", "2":

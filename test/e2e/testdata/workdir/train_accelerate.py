@@ -10,6 +10,6 @@ for _ in range(3):
     optimizer.step()
 
 accelerator.save_state("out")
-print(accelerator.num_processes, "processes")
+accelerator.print(f"{accelerator.num_processes} processes")
 accelerator.wait_for_everyone()
 accelerator.end_training()
