@@ -198,7 +198,11 @@ JobSet:
                 - /etc/flux-config/init.sh
                 image: ghcr.io/converged-computing/flux-view-ubuntu:tag-jammy
                 name: flux-installer
-                resources: {}
+                resources:
+                  limits:
+                    memory: 64Gi
+                  requests:
+                    cpu: "8"
                 volumeMounts:
                 - mountPath: /mnt/flux
                   name: flux-install

@@ -80,10 +80,7 @@ JobSet:
                 - --dest=/install
                 image: preflight
                 name: preflight-install
-                resources:
-                  requests:
-                    cpu: 100m
-                    memory: 64Mi
+                resources: {}
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /install

@@ -100,9 +100,10 @@ JobSet:
                 image: preflight
                 name: preflight-install
                 resources:
+                  limits:
+                    memory: 64Gi
                   requests:
-                    cpu: 100m
-                    memory: 64Mi
+                    cpu: "8"
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /install

@@ -88,10 +88,7 @@ JobSet:
                 - --dest=/install
                 image: preflight
                 name: preflight-install
-                resources:
-                  requests:
-                    cpu: 100m
-                    memory: 64Mi
+                resources: {}
                 securityContext:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError

@@ -43,7 +43,13 @@ JobSet:
                   value: hf://example/corpus
                 image: ghcr.io/kubeflow/trainer/dataset-initializer:v2.4.0
                 name: dataset-initializer
-                resources: {}
+                resources:
+                  limits:
+                    cpu: "2"
+                    memory: 4Gi
+                  requests:
+                    cpu: 500m
+                    memory: 1Gi
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /workspace
@@ -72,7 +78,13 @@ JobSet:
                     name: hub-token
                 image: ghcr.io/kubeflow/trainer/model-initializer:v2.4.0
                 name: model-initializer
-                resources: {}
+                resources:
+                  limits:
+                    cpu: "2"
+                    memory: 4Gi
+                  requests:
+                    cpu: 500m
+                    memory: 1Gi
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /workspace
