@@ -63,6 +63,7 @@ func TestBlocker(t *testing.T) {
 	scheduledLater := podinfo.FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))
 	scheduledLater.ScheduledTime = builders.Time(11)
 	rejected, jobsMissingPods, stuckPods := events("quota\nb error\n", js.UID), []*podinfo.Job{child("j", 5, true)}, []*podinfo.Pod{stuck("p")}
+	creatingPods := []*podinfo.Pod{podinfo.FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))}
 
 	for name, tc := range map[string]struct {
 		children podinfo.Children
@@ -124,11 +125,11 @@ func TestBlocker(t *testing.T) {
 		"suspended JobSet":   {children: podinfo.Children{Pods: stuckPods}, jobSet: builders.RequestSuspend()},
 		"suspended TrainJob": {children: podinfo.Children{Pods: stuckPods}, suspend: true},
 		"missing volume": {
-			children: podinfo.Children{Pods: []*podinfo.Pod{podinfo.FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))}, Events: events("secret not found", "p-uid")},
+			children: podinfo.Children{Pods: creatingPods, Events: events("secret not found", "p-uid")},
 			want:     `Pod p: Pod "p" is blocked: secret not found. Create the missing object`,
 		},
 		"unreachable file server": {
-			children: podinfo.Children{Pods: []*podinfo.Pod{podinfo.FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))}, Events: events("timed out", "p-uid")},
+			children: podinfo.Children{Pods: creatingPods, Events: events("timed out", "p-uid")},
 			want:     `Pod p: Pod "p" is blocked: timed out. Check the pod's events: kubectl describe pod -n default p`,
 		},
 		"exceeded quota": {
