@@ -58,6 +58,7 @@ func TestLastFailureAfterPodDeletion(t *testing.T) {
 
 	runWithFixture(t, "a container exit caused by pod deletion is attributed to the deletion", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
+		f.Set(builders.Job(f.jobSet(), "node"))
 		remove(f, builders.Pod(f.jobSet(), "p0", builders.MarkTerminating(builders.Time(34)), func(pod *corev1.Pod) {
 			pod.DeletionGracePeriodSeconds = new(int64(30))
 		}))
