@@ -50,7 +50,7 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		f.editJob(builders.Suspend(true))
 		f.Fail(patchJobSet, ct.ErrUnavailable)
 		f.expectSyncError(patchJobSet, writeStatus)
-		f.expectState("Suspended/Suspended", "until spec.suspend is set to false")
+		f.expectState("Suspended/SuspensionFailed", "could not be stopped")
 	})
 
 	runWithFixture(t, "does not revert an eviction when the cache is stale", func(t *testing.T, f *fixture) {
