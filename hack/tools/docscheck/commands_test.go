@@ -37,6 +37,8 @@ var commands = map[string]string{
 
 	"TRAINJOB_SEED=1 go test ./test/integration/model": "test/integration/model.TestInvariants",
 
+	`kubectl patch trainjob NAME --type=merge -p '{"spec":{"trainer":{"numProc`: "test/integration/migration.TestMigrationGuide",
+
 	"make e2e-cluster": "test/e2e.TestExistingCluster",
 
 	"kubectl trainjob run":    "test/e2e.TestPluginRun",
