@@ -484,7 +484,8 @@ func (c *checker) checkDeadlineExceeded(job *trainer.TrainJob, limits trainer.Li
 
 	// With a backoffLimit, a finished JobSet does not always finish the TrainJob.
 	restartable := limits.BackoffLimit != nil && job.DeletionTimestamp == nil
-	if restartable && !a.isTrained() {
+	mayRestart := !a.isTrained() || c.hasLostNeededPod(a)
+	if restartable && mayRestart {
 		return
 	}
 
