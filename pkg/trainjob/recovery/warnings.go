@@ -69,7 +69,11 @@ func warnOfInterruption(a *attempt, facts trainer.AttemptFacts, failures []failu
 		unexplainedSuccesses[name] -= count
 	}
 
+	needsOnlyHost := a.elastic && !hasTooFewElasticPods(a)
 	for _, f := range failures {
+		if needsOnlyHost && ptr.Deref(f.Index, 0) != 0 {
+			continue
+		}
 		if f.Attempt == a.number && ptr.Deref(f.ExitCode, 1) == 0 && unexplainedSuccesses[f.ReplicatedJob] > 0 {
 			return newWarning(a, trainer.ReasonPodInterrupted, f.Pod, fmt.Sprintf(
 				"%s was stopped (%s), but its Job counts it as succeeded, so training is incomplete. "+

@@ -460,3 +460,12 @@ func TestShortSuspensionWithStaleCaches(t *testing.T) {
 		s.exit(pod, 143)
 	})
 }
+
+// Without a backoffLimit, the Job replaces index 0, and elastic training does not need the interrupted pod.
+func TestInterruptedElasticPeerIsNoBlocker(t *testing.T) {
+	runScript(t, settings{elastic: true, podRetries: 1, handlesSIGTERM: true}, running, func(s *script) {
+		s.startTrainJob(2)
+		s.inject(s.pod(0), podCrashed)
+		s.inject(s.pod(1), nodeShutDown)
+	})
+}
