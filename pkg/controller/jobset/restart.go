@@ -55,9 +55,31 @@ func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, obse
 	if observed.Decision.Action != recovery.ActionNone {
 		return true
 	}
-	completes := !trainjob.IsFinished(job) && next.State == trainer.TrainJobComplete
+	if !trainjob.IsSingleAttempt(observed.JobSet) {
+		return false
+	}
+	if trainjob.IsFinished(job) || next.State != trainer.TrainJobComplete {
+		return observed.Decision.IsDoomedByDeletion()
+	}
 
-	return trainjob.IsSingleAttempt(observed.JobSet) && (completes || observed.Decision.IsDoomedByDeletion())
+	hasFailure := trainjob.CurrentFailure(next, observed.JobSet) != nil
+	return hasFailure || jobstatus.PodCacheIsStale(job, next, observed) || !hasSeenEverySuccess(observed)
+}
+
+// hasSeenEverySuccess reports whether the pod cache shows the success of every pod that the JobSet counts as succeeded. The
+// Job controller also counts a pod that exited with code 0 because it was stopped.
+func hasSeenEverySuccess(observed jobstatus.Observed) bool {
+	js := observed.JobSet
+	for _, rjob := range js.Spec.ReplicatedJobs {
+		counted := slices.ContainsFunc(js.Status.ReplicatedJobsStatus, func(s jobset.ReplicatedJobStatus) bool {
+			return s.Name == rjob.Name && s.Succeeded > 0
+		})
+		if counted && observed.Pods.Succeeded[rjob.Name] < trainjob.PodCount(&rjob) {
+			return false
+		}
+	}
+
+	return len(observed.Pods.Succeeded) > 0
 }
 
 // confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the

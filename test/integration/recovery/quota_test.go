@@ -35,6 +35,7 @@ func TestAddedContainersSatisfyQuota(t *testing.T) {
 			f.setQuota("limits.cpu=8,limits.memory=16Gi,requests.cpu=8,requests.memory=16Gi")
 			env.NewRuntime(t, f.namespace, bundledRuntime(t, name).Spec)
 			env.NewTrainJob(t, f.namespace, jobName, builders.Trainer(trainer.Trainer{
+				Command:          []string{"python", "train.py"},
 				NumNodes:         new(int32(numRanks)),
 				ResourcesPerNode: &corev1.ResourceRequirements{Limits: size},
 			}))
