@@ -51,35 +51,39 @@ func (c *Controller) observeAttempt(
 
 // needsConfirmation reports whether a status must not be written on the basis of cached objects, because it ends or dooms the
 // attempt, or completes a TrainJob whose training may have been interrupted.
-func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed jobstatus.Observed) bool {
+func needsConfirmation(o *observation, next *trainer.TrainJobStatus, observed jobstatus.Observed) bool {
 	if observed.Decision.Action != recovery.ActionNone {
 		return true
 	}
 	if !trainjob.IsSingleAttempt(observed.JobSet) {
 		return false
 	}
-	if trainjob.IsFinished(job) || next.State != trainer.TrainJobComplete {
+	if trainjob.IsFinished(o.job) || next.State != trainer.TrainJobComplete {
 		return observed.Decision.IsDoomedByDeletion()
 	}
 
 	hasFailure := trainjob.CurrentFailure(next, observed.JobSet) != nil
-	return hasFailure || jobstatus.PodCacheIsStale(job, next, observed) || !hasSeenEverySuccess(observed)
+	return hasFailure || jobstatus.PodCacheIsStale(o.job, next, observed) || !hasSeenEverySuccess(observed, o.children.Jobs)
 }
 
-// hasSeenEverySuccess reports whether the pod cache shows the success of every pod that the JobSet counts as succeeded. The
+// hasSeenEverySuccess reports whether the caches show the success of every Job and pod that the JobSet's status rests on. The
 // Job controller also counts a pod that exited with code 0 because it was stopped.
-func hasSeenEverySuccess(observed jobstatus.Observed) bool {
-	js := observed.JobSet
-	for _, rjob := range js.Spec.ReplicatedJobs {
-		counted := slices.ContainsFunc(js.Status.ReplicatedJobsStatus, func(s jobset.ReplicatedJobStatus) bool {
-			return s.Name == rjob.Name && s.Succeeded > 0
-		})
-		if counted && observed.Pods.Succeeded[rjob.Name] < trainjob.PodCount(&rjob) {
+func hasSeenEverySuccess(observed jobstatus.Observed, jobs []*podinfo.Job) bool {
+	for _, status := range observed.JobSet.Status.ReplicatedJobsStatus {
+		var succeededJobs, countedPods int32
+		for _, job := range jobs {
+			if job.ReplicatedJob == status.Name && job.SuccessCriteriaMet {
+				succeededJobs++
+				countedPods += job.Succeeded
+			}
+		}
+
+		if succeededJobs < status.Succeeded || observed.Pods.Succeeded[status.Name] < countedPods {
 			return false
 		}
 	}
 
-	return len(observed.Pods.Succeeded) > 0
+	return true
 }
 
 // confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the

@@ -46,7 +46,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr
 	c.trackPodCache(o, jobstatus.PodCacheIsStale(o.job, next, observed))
 
 	timing, wait := c.whenToWrite(o, next, attempt)
-	if timing == writeNow && needsConfirmation(o.job, next, observed) {
+	if timing == writeNow && needsConfirmation(o, next, observed) {
 		live, err := c.confirmAttempt(ctx, o, &observed)
 		if err != nil {
 			return requeueAfter, err
