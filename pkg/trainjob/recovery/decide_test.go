@@ -71,6 +71,16 @@ func TestEnding(t *testing.T) {
 		},
 		"a Job with retries replaces a lost pod": {now: 999, opts: with(pod("p1", unreachable, evicted(100))), want: "None Disruption/NodeLost p1"},
 
+		"elastic: a peer error in index 0 waits for its cause": {
+			now: 110, opts: with(elastic, pod("p0", lostPeer(100))), want: "None Error/PeerFailed p0", requeue: 80,
+		},
+		"elastic: a peer error in index 0 is explained by a dead node": {
+			now: 150, opts: with(elastic, pod("p0", lostPeer(100)), pod("p1", unreachable)), want: "Restart Disruption/NodeLost p1",
+		},
+		"elastic: a peer error in index 0 remains unexplained": {
+			now: 190, opts: with(elastic, pod("p0", lostPeer(100))), want: "Restart Error/PeerFailed p0 counted",
+		},
+
 		"an evicted pod exits with code 0 and is counted as failed": {
 			now: 125, opts: with(pod("p1", evicted(100), exited(0, 120))), want: "Restart Disruption/Evicted p1",
 		},
