@@ -193,7 +193,7 @@ spec:
     rules:
     - alert: TrainJobsBlocked
       expr: |-
-        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason=~"WaitingForRuntime|WaitingForClaimTemplate|RuntimeInvalid|Snapshot.*|JobSetConflict|CreationFailed"}) > 1800
+        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason=~"WaitingForRuntime|WaitingForClaimTemplate|RuntimeInvalid|Snapshot.*|JobSetConflict|VolumeClaimConflict|CreationFailed"}) > 1800
       for: 5m
       labels:
         severity: warning
@@ -203,7 +203,7 @@ spec:
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobsblocked
     - alert: TrainJobsWaitingForPods
       expr: |-
-        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason!~"WaitingForRuntime|WaitingForClaimTemplate|RuntimeInvalid|Snapshot.*|JobSetConflict|CreationFailed|ExternalRuntime"}) > 6 * 3600
+        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason!~"WaitingForRuntime|WaitingForClaimTemplate|RuntimeInvalid|Snapshot.*|JobSetConflict|VolumeClaimConflict|CreationFailed|ExternalRuntime"}) > 6 * 3600
       labels:
         severity: info
       annotations:

@@ -36,6 +36,11 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
+# Create the claims from volumeClaimPolicies for a TrainJob with a backoffLimit, so that they
+# outlive its JobSets, and read one before reusing it. The controller never updates or deletes one.
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  verbs: [get, create]
 # Count the GPUs in a training container's claims once, before the JobSet is created.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates]

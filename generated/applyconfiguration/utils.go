@@ -48,6 +48,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &trainerv1alpha1.EnvInjectionTargetApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Failure"):
 		return &trainerv1alpha1.FailureApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("FinishedSteps"):
+		return &trainerv1alpha1.FinishedStepsApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("FluxMLPolicySource"):
 		return &trainerv1alpha1.FluxMLPolicySourceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("HangReport"):

@@ -3,10 +3,12 @@ package render
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -16,22 +18,30 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// ValidateBackoffLimit returns an error for each part of a runtime's template that cannot be combined with a backoff limit.
-// path and limit identify the field that sets the limit.
-func ValidateBackoffLimit(path *field.Path, limit int32, template *jobset.JobSetSpec) field.ErrorList {
-	var errs field.ErrorList
-	conflict := func(name, why string) {
-		errs = append(errs, field.Invalid(path, limit, fmt.Sprintf(
-			"cannot be combined with the runtime's spec.template.spec.%s, because %s: remove %s or %[1]s", name, why, path)))
+// omitFinishedSteps removes the finished steps from the JobSet, and records them in an annotation. It keeps a step that mounts a
+// hostPath, because the next pods can run on other nodes. It also keeps a step that depends on a remaining replicated job,
+// because training would no longer wait for that job.
+func omitFinishedSteps(js *jobset.JobSet, finished []string) {
+	if len(finished) == 0 {
+		return
 	}
 
-	if template.FailurePolicy != nil {
-		conflict("failurePolicy", "both the controller and JobSet would restart the TrainJob")
+	candidates := trainjob.Steps(js).Intersection(sets.New(finished...))
+	omitted := sets.New[string]()
+	var skipped []trainjob.SkippedStep
+	for i := range js.Spec.ReplicatedJobs {
+		rjob := &js.Spec.ReplicatedJobs[i]
+		waits := slices.ContainsFunc(rjob.DependsOn, func(d jobset.DependsOn) bool { return !omitted.Has(d.Name) })
+		if candidates.Has(rjob.Name) && !waits && !mountsHostPath(&rjob.Template.Spec.Template.Spec) {
+			omitted.Insert(rjob.Name)
+			skipped = append(skipped, trainjob.SkippedStep{Name: rjob.Name, Replicas: rjob.Replicas})
+		}
 	}
-	if len(template.VolumeClaimPolicies) > 0 {
-		conflict("volumeClaimPolicies", "a restart deletes the JobSet and its claims")
+
+	for _, step := range skipped {
+		removeJob(&js.Spec, step.Name)
 	}
-	return errs
+	trainjob.SetSkippedSteps(js, skipped)
 }
 
 // applyAttempt prepares the JobSet to run one attempt, if the TrainJob has a backoff limit. It reads the number of the attempt
@@ -47,8 +57,9 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 		path = field.NewPath("spec", "runPolicy", "backoffLimit")
 	}
 
-	if errs := ValidateBackoffLimit(path, *limit, &js.Spec); len(errs) > 0 {
-		return errs
+	if js.Spec.FailurePolicy != nil {
+		return field.ErrorList{field.Invalid(path, *limit, fmt.Sprintf("cannot be combined with the runtime's spec.template.spec.failurePolicy, "+
+			"because both the controller and JobSet would restart the TrainJob: remove %s or failurePolicy", path))}
 	}
 
 	attempt := strconv.Itoa(int(job.Status.Restarts) + 1)

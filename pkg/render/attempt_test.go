@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
@@ -67,8 +68,10 @@ func TestAttemptLabelRequiresBackoffLimit(t *testing.T) {
 
 func TestBackoffLimitConflicts(t *testing.T) {
 	job := trainJob(func(spec *trainer.TrainJobSpec) { spec.BackoffLimit = new(int32(5)) })
-	_, err := Render(job, loadRuntime(t, job, "torchtune-llama3.2-1b"))
-	for _, want := range []string{"spec.backoffLimit: Invalid value: 5", "remove spec.backoffLimit or failurePolicy", "or volumeClaimPolicies"} {
+	runtime := loadRuntime(t, job, "torch-distributed")
+	runtime.Spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 3}
+	_, err := Render(job, runtime)
+	for _, want := range []string{"spec.backoffLimit: Invalid value: 5", "remove spec.backoffLimit or failurePolicy"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want it to contain %q", err, want)
 		}

@@ -16,6 +16,9 @@ const (
 	maxValueBytes = 100
 )
 
+// OriginPatchable is the Origin of errors in a runtime that can be fixed with a TrainJob's runtimePatches.
+const OriginPatchable = "patchable"
+
 // Error reports why a TrainJob cannot be rendered. Paths under spec.template, spec.mlPolicy, spec.podGroupPolicy
 // and spec.scheduling refer to the runtime, and all other paths refer to the TrainJob.
 type Error struct {

@@ -64,6 +64,8 @@ type Objects struct {
 	Elastic *trainer.ElasticPolicy `json:",omitempty"`
 	// ConfigMaps lists the TrainJob's own ConfigMaps that the pods mount. See also WorkerHookConfigMap.
 	ConfigMaps []*corev1.ConfigMap `json:",omitempty"`
+	// VolumeClaims holds the claims from volumeClaimPolicies if the TrainJob has a backoff limit. Otherwise, JobSet creates them.
+	VolumeClaims []*corev1.PersistentVolumeClaim `json:",omitempty"`
 	// Keys is the Secret that the pods mount, if any.
 	Keys *KeySecret `json:",omitempty"`
 	// Gang holds the gang scheduler's objects in creation order.
@@ -83,6 +85,9 @@ type KeySecret struct {
 // All returns the objects in creation order, with the JobSet last.
 func (o *Objects) All() []any {
 	var all []any
+	for _, claim := range o.VolumeClaims {
+		all = append(all, claim)
+	}
 	if hook := WorkerHookConfigMap(o.JobSet); hook != nil {
 		all = append(all, hook)
 	}
@@ -126,14 +131,16 @@ func (o *Objects) YAML() ([]byte, error) {
 
 // Render builds the JobSet and supporting objects for a TrainJob. Errors are of type *Error, and retrying
 // does not help unless the runtime or the TrainJob changes.
-func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
+//
+// finishedSteps names the replicated jobs that succeeded in an earlier attempt. The JobSet omits those that need not run again.
+func Render(job *trainer.TrainJob, runtime Runtime, finishedSteps ...string) (*Objects, error) {
 	var objects *Objects
 	errs := slices.Concat(
 		tooLarge(field.NewPath("spec"), "the TrainJob", untrusted.CheckSize(&job.Spec)),
 		tooLarge(field.NewPath("spec", "template"), "the runtime", untrusted.CheckSize(&runtime.Spec)),
 	)
 	if len(errs) == 0 {
-		objects, errs = render(job, &runtime)
+		objects, errs = render(job, &runtime, finishedSteps)
 	}
 	if len(errs) == 0 {
 		errs = applyAttempt(objects.JobSet, job, runtime.Spec.RunPolicy)
@@ -156,7 +163,7 @@ func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 }
 
 // render implements Render. It stops at the first stage that fails, and returns all errors from that stage.
-func render(job *trainer.TrainJob, source *Runtime) (*Objects, field.ErrorList) {
+func render(job *trainer.TrainJob, source *Runtime, finishedSteps []string) (*Objects, field.ErrorList) {
 	runtime := &source.Spec
 	if len(runtime.Template.Spec.ReplicatedJobs) == 0 {
 		return nil, field.ErrorList{field.Required(replicatedJobsPath, "must have at least one replicated job")}
@@ -172,6 +179,14 @@ func render(job *trainer.TrainJob, source *Runtime) (*Objects, field.ErrorList) 
 		return nil, errs
 	}
 	setControllerMetadata(js, job)
+
+	limits := trainjob.Limits(trainjob.WithRunPolicy(job, runtime.RunPolicy))
+	var claims []*corev1.PersistentVolumeClaim
+	if limits.BackoffLimit != nil {
+		if claims, errs = extractVolumeClaims(js, job); len(errs) > 0 {
+			return nil, errs
+		}
+	}
 
 	trainerJob, node, errs := findStep(&js.Spec, trainer.StepTrainer, trainer.ContainerNode)
 	errs = append(errs, applyInitializers(&js.Spec, job.Spec.Initializer)...)
@@ -198,18 +213,21 @@ func render(job *trainer.TrainJob, source *Runtime) (*Objects, field.ErrorList) 
 		// There is no trainer job, so neither spec.trainer nor the framework is applied.
 		annotateIndexes(&js.Spec, nil, defaultTrainerJob)
 		errs = append(forbidTrainerOverrides(&js.Spec, job.Spec.Trainer), validatePodNames(js)...)
-		return &Objects{JobSet: js, Nodes: countNonInitializerPods(&js.Spec)}, errs
+		objects := &Objects{JobSet: js, Nodes: countNonInitializerPods(&js.Spec), VolumeClaims: claims}
+		omitFinishedSteps(js, finishedSteps)
+
+		return objects, errs
 	}
 
 	objects := &Objects{
-		JobSet:     js,
-		Nodes:      resolveNodes(job.Spec.Trainer, policy, trainerJob),
-		TrainerJob: trainerJob.Name,
-		Elastic:    elasticPolicy(policy),
-		NodeJobs:   framework.NodeJobs(policy, trainerJob.Name),
+		JobSet:       js,
+		Nodes:        resolveNodes(job.Spec.Trainer, policy, trainerJob),
+		TrainerJob:   trainerJob.Name,
+		Elastic:      elasticPolicy(policy),
+		VolumeClaims: claims,
+		NodeJobs:     framework.NodeJobs(policy, trainerJob.Name),
 	}
 
-	limits := trainjob.Limits(trainjob.WithRunPolicy(job, runtime.RunPolicy))
 	in := framework.Input{
 		TrainJobName:            job.Name,
 		Namespace:               job.Namespace,
@@ -248,6 +266,8 @@ func render(job *trainer.TrainJob, source *Runtime) (*Objects, field.ErrorList) 
 	if len(errs) > 0 {
 		return nil, errs
 	}
+
+	omitFinishedSteps(js, finishedSteps)
 
 	objects.Gang, errs = gang.Build(gang.Input{
 		JobSet:     js,
@@ -300,6 +320,8 @@ func setControllerMetadata(js *jobset.JobSet, job *trainer.TrainJob) {
 	metav1.SetMetaDataAnnotation(&js.ObjectMeta, trainer.AnnotationPatchesHash, PatchesHash(job.Spec.RuntimePatches))
 	delete(js.Labels, trainer.LabelAttempt)
 	delete(js.Annotations, trainer.AnnotationOmittedJobs)
+	delete(js.Annotations, trainer.AnnotationFinishedSteps)
+	delete(js.Annotations, trainer.AnnotationClaimsDigest)
 	delete(js.Annotations, trainer.AnnotationProgress)
 	delete(js.Annotations, trainer.AnnotationWorkerHook)
 

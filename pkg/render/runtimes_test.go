@@ -149,11 +149,7 @@ func TestDefaultRuntimeDefaults(t *testing.T) {
 	for _, name := range yamlFiles(t, defaultRuntimes) {
 		t.Run(name, func(t *testing.T) {
 			runtime := loadRuntime(t, trainJob(), name).Spec
-			if len(runtime.Template.Spec.VolumeClaimPolicies) > 0 {
-				if policy := runtime.Template.Spec.FailurePolicy; policy == nil || policy.MaxRestarts == 0 {
-					t.Error("failurePolicy.maxRestarts is not set")
-				}
-			} else if policy := runtime.RunPolicy; policy == nil || ptr.Deref(policy.BackoffLimit, 0) != 3 {
+			if policy := runtime.RunPolicy; policy == nil || ptr.Deref(policy.BackoffLimit, 0) != 3 {
 				t.Errorf("got runPolicy %+v, want a backoffLimit of 3", policy)
 			}
 			for _, rjob := range runtime.Template.Spec.ReplicatedJobs {

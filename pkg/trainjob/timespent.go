@@ -18,7 +18,7 @@ func TimeSpent(status *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent
 	switch {
 	case status.GetStall() != nil:
 		spent.StalledSeconds += seconds
-	case status.State == trainer.TrainJobRunning, SuspensionFailed(status):
+	case status.State == trainer.TrainJobRunning && !status.Initializing, SuspensionFailed(status):
 		spent.RunningSeconds += seconds
 	case status.State == trainer.TrainJobSuspended:
 		spent.SuspendedSeconds += seconds
@@ -37,8 +37,11 @@ func SuspensionFailed(status *trainer.TrainJobStatus) bool {
 	return status.State == trainer.TrainJobSuspended && status.Reason == trainer.ReasonSuspensionFailed
 }
 
-// IsRestarting reports whether a TrainJob is Pending because of a failure, rather than because it was created or resumed.
+// IsRestarting reports whether a TrainJob is Pending or initializing because of a failure, rather than because it was created
+// or resumed.
 func IsRestarting(status *trainer.TrainJobStatus) bool {
 	f := status.LastFailure
-	return status.State == trainer.TrainJobPending && f != nil && !f.Time.Before(status.ResumeTime)
+	starting := status.State == trainer.TrainJobPending || status.Initializing
+
+	return starting && f != nil && !f.Time.Before(status.ResumeTime)
 }

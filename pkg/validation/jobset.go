@@ -3,13 +3,13 @@ package validation
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
+	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
@@ -19,7 +19,7 @@ const maxObjectBytes = 3 << 19
 // validateJobSet checks the size of a JobSet. It also validates cross-field references, as the JobSet webhook does.
 func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	spec := &js.Spec
-	errs := validateVolumeClaims(spec)
+	errs := render.ValidateVolumeClaims(spec)
 	jobs := sets.New[string]()
 	for _, rjob := range spec.ReplicatedJobs {
 		for k, dependency := range rjob.DependsOn {
@@ -58,35 +58,6 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 		errs = append(errs, field.Invalid(templatePath, len(data), fmt.Sprintf(
 			"the JobSet would exceed the API server's limit of %d bytes: shorten the commands, arguments and environment variables",
 			maxObjectBytes)))
-	}
-
-	return errs
-}
-
-// validateVolumeClaims checks that each claim template is mounted and does not share its name with a volume.
-func validateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
-	mounts := sets.New[string]()
-	volumes := sets.New[string]()
-	for _, rjob := range spec.ReplicatedJobs {
-		pod := &rjob.Template.Spec.Template.Spec
-		mounts.Insert(mountedVolumes(slices.Concat(pod.InitContainers, pod.Containers)...)...)
-		for _, volume := range pod.Volumes {
-			volumes.Insert(volume.Name)
-		}
-	}
-
-	var errs field.ErrorList
-	for i, policy := range spec.VolumeClaimPolicies {
-		for k, claim := range policy.Templates {
-			path := templatePath.Child("volumeClaimPolicies").Index(i).Child("templates").Index(k).Child("metadata", "name")
-			if volumes.Has(claim.Name) {
-				errs = append(errs, invalidf(path, claim.Name, "must not match the name of a volume in a pod template"))
-			}
-			if !mounts.Has(claim.Name) {
-				errs = append(errs, invalidf(path, claim.Name,
-					"must match a volumeMount in at least one container").WithOrigin(originPatchable))
-			}
-		}
 	}
 
 	return errs

@@ -198,7 +198,7 @@ func (v podValidator) validateMounts(errs field.ErrorList, c *corev1.Container, 
 			err := notFoundf(path.Child("name"), mount.Name,
 				"must be one of the volumes of replicatedJob %s (available: %s)",
 				v.rjob, available)
-			errs = append(errs, err.WithOrigin(originPatchable))
+			errs = append(errs, err.WithOrigin(render.OriginPatchable))
 		}
 	}
 

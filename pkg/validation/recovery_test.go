@@ -55,10 +55,10 @@ func recoveryRules() []ruleCase {
 			violation:  on(job, withFailurePolicy),
 		},
 		{
-			rule:       "backoffLimit is not combined with volumeClaimPolicies",
+			rule:       "a volume claim is mounted with a backoffLimit",
 			controller: statusInvalid,
-			valid:      on(makeTrainJob(), withDataMount, withDataClaim),
-			violation:  on(job, withDataMount, withDataClaim),
+			valid:      on(job, withDataMount, withDataClaim),
+			violation:  on(job, withDataClaim),
 		},
 		{
 			rule:       "`TRAINJOB_ATTEMPT` is not set with a backoff limit",
@@ -113,10 +113,13 @@ func recoveryRuntimeRules() []ruleCase {
 			violation:  on(withFailurePolicy, withDefaultBackoffLimit),
 		},
 		{
-			rule:       "runPolicy.backoffLimit is not combined with volumeClaimPolicies",
-			controller: statusInvalid,
-			valid:      on(withDefaultBackoffLimit),
-			violation:  on(withDataMount, withDataClaim, withDefaultBackoffLimit),
+			rule:       "volume claim names are unique",
+			controller: "`Pending/RuntimeInvalid` with a backoff limit",
+			valid:      on(withDataMount, withDataClaim, withDefaultBackoffLimit),
+			violation: on(withDataMount, withDataClaim, withDefaultBackoffLimit, func(spec *trainer.TrainingRuntimeSpec) {
+				policies := &spec.Template.Spec.VolumeClaimPolicies
+				*policies = append(*policies, (*policies)[0])
+			}),
 		},
 		{
 			rule:       "a runtime with preflight checks is not elastic",

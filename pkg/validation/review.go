@@ -16,9 +16,6 @@ const (
 	maxWarnings = 20
 	// maxValueBytes limits how much of an invalid value is quoted in a message.
 	maxValueBytes = 100
-
-	// originPatchable is the Origin of errors in a runtime that can be fixed with a TrainJob's runtimePatches.
-	originPatchable = "patchable"
 )
 
 var (

@@ -9,6 +9,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
@@ -21,7 +22,7 @@ func ValidateRuntime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeS
 	objects, errs := renderAndValidate(minimalTrainJob(spec), runtime)
 	for _, err := range errs {
 		switch {
-		case isRuntimeError(err) && err.Origin != originPatchable:
+		case isRuntimeError(err) && err.Origin != render.OriginPatchable:
 			review.Errors = append(review.Errors, err)
 		case err.Field == "metadata.name":
 			review.Errors = append(review.Errors,
@@ -46,7 +47,7 @@ func ValidateRuntime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeS
 	if policy := spec.RunPolicy; policy != nil {
 		review.warnAboutTTL(specPath.Child("runPolicy"), policy.TTLSecondsAfterFinished)
 		review.warnAboutProgressDeadline(specPath.Child("runPolicy"), policy.ProgressDeadlineSeconds, objects)
-		review.warnAboutDeadline(specPath.Child("runPolicy"), policy.ActiveDeadlineSeconds, &spec.Template.Spec)
+		review.warnAboutDeletedClaims(specPath.Child("runPolicy"), *policy, &spec.Template.Spec)
 		review.warnAboutJobRetries(specPath.Child("runPolicy"), policy.BackoffLimit, spec)
 	}
 

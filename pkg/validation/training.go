@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"math"
 	"regexp"
 
 	corev1 "k8s.io/api/core/v1"
@@ -131,18 +132,28 @@ func (r *Review) warnAboutMPI(job *trainer.TrainJob, runtime *trainer.TrainingRu
 	}
 }
 
-// warnAboutDeadline warns about volume claims that are deleted with the JobSet when a deadline is exceeded.
-func (r *Review) warnAboutDeadline(parent *field.Path, deadline *int64, spec *jobset.JobSetSpec) {
-	if deadline == nil {
+// warnAboutDeletedClaims warns about volume claims that a timer deletes. A TTL deletes the TrainJob. A deadline deletes only the
+// JobSet, which does not own the claims if there is a backoff limit.
+func (r *Review) warnAboutDeletedClaims(parent *field.Path, limits trainer.RunPolicy, spec *jobset.JobSetSpec) {
+	var claims []corev1.PersistentVolumeClaim
+	for _, policy := range spec.VolumeClaimPolicies {
+		if trainjob.DeletesClaims(policy) {
+			claims = append(claims, policy.Templates...)
+		}
+	}
+	if len(claims) == 0 {
 		return
 	}
 
-	for _, policy := range spec.VolumeClaimPolicies {
-		retention := ptr.Deref(policy.RetentionPolicy, jobset.VolumeRetentionPolicy{}).WhenDeleted
-		if ptr.Deref(retention, jobset.RetentionPolicyDelete) == jobset.RetentionPolicyDelete {
-			r.warn(parent.Child("activeDeadlineSeconds"), "after %d seconds, the runtime's volume claims (%s) are deleted, including any "+
-				"checkpoints; set retentionPolicy.whenDeleted to Retain in its volumeClaimPolicies", *deadline,
-				framework.FormatNames(func(claim *corev1.PersistentVolumeClaim) string { return claim.Name }, policy.Templates))
-		}
+	const consequence = "the runtime's volume claims (%s) are deleted, including any checkpoints; " +
+		"set retentionPolicy.whenDeleted to Retain in its volumeClaimPolicies"
+	names := framework.FormatNames(func(claim *corev1.PersistentVolumeClaim) string { return claim.Name }, claims)
+
+	if deadline := limits.ActiveDeadlineSeconds; deadline != nil && limits.BackoffLimit == nil {
+		r.warn(parent.Child("activeDeadlineSeconds"), "after %d seconds, "+consequence, *deadline, names)
+	}
+	// The largest value is how a TrainJob turns off the runtime's TTL.
+	if ttl := limits.TTLSecondsAfterFinished; ttl != nil && *ttl < math.MaxInt32 {
+		r.warn(parent.Child("ttlSecondsAfterFinished"), "%d seconds after the TrainJob finishes, "+consequence, *ttl, names)
 	}
 }

@@ -99,7 +99,11 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 	spec := &objects.JobSet.Spec
 	overrides := getTrainer(job)
 	defaults := ptr.Deref(runtime.Spec.RunPolicy, trainer.RunPolicy{})
-	r.warnAboutDeadline(specPath, cmp.Or(job.Spec.ActiveDeadlineSeconds, defaults.ActiveDeadlineSeconds), spec)
+	r.warnAboutDeletedClaims(specPath, trainer.RunPolicy{
+		ActiveDeadlineSeconds:   cmp.Or(job.Spec.ActiveDeadlineSeconds, defaults.ActiveDeadlineSeconds),
+		TTLSecondsAfterFinished: cmp.Or(job.Spec.TTLSecondsAfterFinished, defaults.TTLSecondsAfterFinished),
+		BackoffLimit:            cmp.Or(job.Spec.BackoffLimit, defaults.BackoffLimit),
+	}, &runtime.Spec.Template.Spec)
 	if objects.TrainerJob == "" {
 		r.warn(runtimeNamePath, "%s "+msgNoTrainerJob, describeRuntime(job))
 		return

@@ -35,6 +35,9 @@ const (
 	ReasonSnapshotInvalid = "SnapshotInvalid"
 	// ReasonJobSetConflict means that a JobSet with the same name exists but is not owned by the TrainJob.
 	ReasonJobSetConflict = "JobSetConflict"
+	// ReasonVolumeClaimConflict means that a PersistentVolumeClaim with the name of one from volumeClaimPolicies exists, but
+	// the TrainJob cannot use it.
+	ReasonVolumeClaimConflict = "VolumeClaimConflict"
 	// ReasonCreationFailed means that the API server rejected an object that the TrainJob requires, such as its JobSet or a pod.
 	ReasonCreationFailed = "CreationFailed"
 	// ReasonWaitingForClaimTemplate means that a ResourceClaimTemplate used by the training container was not found.

@@ -111,8 +111,8 @@ type RunPolicy struct {
 	// +optional
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 
-	// backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy or
-	// volumeClaimPolicies in the template.
+	// backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy in
+	// the template.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	BackoffLimit *int32 `json:"backoffLimit,omitempty"`

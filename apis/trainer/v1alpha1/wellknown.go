@@ -49,6 +49,18 @@ const (
 	// JobSet. They are reported as succeeded, because Kueue expects a status for every replicated job in the runtime.
 	AnnotationOmittedJobs = "trainer.kubeflow.org/omitted-jobs"
 
+	// AnnotationFinishedSteps is the JobSet annotation that lists the replicated jobs that were omitted because they succeeded
+	// earlier, with their numbers of replicas, as in "dataset-initializer=1,tokenize=4".
+	AnnotationFinishedSteps = "trainer.kubeflow.org/finished-steps"
+
+	// AnnotationClaimsDigest is the JobSet annotation that holds a digest of the UIDs of the PersistentVolumeClaims that the
+	// controller provided for it.
+	AnnotationClaimsDigest = "trainer.kubeflow.org/claims-digest"
+
+	// AnnotationTrainJobUID is the PersistentVolumeClaim annotation that holds the UID of the TrainJob for which the controller
+	// created the claim. A retained claim has no owner reference.
+	AnnotationTrainJobUID = "trainer.kubeflow.org/trainjob-uid"
+
 	// AnnotationProgress marks a JobSet whose pods report progress to the controller. The controller maintains a
 	// CA bundle ConfigMap for these pods.
 	AnnotationProgress = "trainer.kubeflow.org/reports-progress"

@@ -98,6 +98,7 @@ func TrimTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 
 	status := &job.Status
 	status.Training = nil
+	status.FinishedSteps = nil
 	status.Preflight = nil
 	status.BlockedBy = nil
 	status.Elastic = nil
@@ -168,7 +169,7 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	if trainjob.JobSetCompleted(js) {
 		// This does not apply to a failed JobSet, whose attempt can still be undecided.
 		trimmed.Labels = keepKeys(js.Labels, trainer.LabelTrainJobName, trainer.LabelAttempt)
-		trimmed.Annotations = keepKeys(js.Annotations, trainer.AnnotationOmittedJobs)
+		trimmed.Annotations = keepKeys(js.Annotations, trainer.AnnotationOmittedJobs, trainer.AnnotationFinishedSteps)
 		trimmed.OwnerReferences = identity.OwnerReferences
 		for i := range trimmed.Status.Conditions {
 			condition := &trimmed.Status.Conditions[i]

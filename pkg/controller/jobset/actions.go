@@ -101,9 +101,21 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 		}
 	}
 
+	digest, err := c.ensureVolumeClaims(ctx, o, objects.VolumeClaims)
+	if err != nil {
+		return err
+	}
+	if objects, err = o.render(); err != nil {
+		return err
+	}
+
 	objects, err = c.ensureWorkerHook(ctx, o, objects)
 	if err != nil {
 		return err
+	}
+
+	if digest != "" {
+		metav1.SetMetaDataAnnotation(&objects.JobSet.ObjectMeta, trainer.AnnotationClaimsDigest, digest)
 	}
 
 	if c.progress != nil {
@@ -177,6 +189,14 @@ func (c *Controller) resume(ctx context.Context, o *observation) error {
 
 	// If the snapshot can no longer be rendered, keep using the existing supporting objects.
 	if objects, err := o.render(); err == nil {
+		lost, err := c.lostVolumeClaim(ctx, o, objects.VolumeClaims)
+		if err != nil {
+			return err
+		}
+		if lost {
+			return c.replaceSuspendedJobSet(ctx, o)
+		}
+
 		if err := c.ensureSupportingObjects(ctx, o.job, objects, keepExisting); err != nil {
 			return err
 		}

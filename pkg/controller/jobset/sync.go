@@ -43,6 +43,8 @@ type observation struct {
 	claimTemplates []trainer.ClaimTemplateStatus
 	// withoutWorkerHook overrides the runtime's setting, because the hook's ConfigMap cannot be trusted.
 	withoutWorkerHook bool
+	// finishedSteps are the replicated jobs that render omits if it can.
+	finishedSteps []string
 	// render renders the snapshot. The result is memoized.
 	render   func() (*render.Objects, error)
 	children podinfo.Children
@@ -159,6 +161,8 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observ
 		}
 	}
 
+	o.finishedSteps = finishedSteps(o)
+
 	fulfilled := controller.Expectation{Existed: true}
 	if o.jobSet != nil && o.state.jobSet != fulfilled && !trainjob.IsFinished(job) {
 		c.state.Update(job, func(s *jobState) { s.jobSet = fulfilled })
@@ -228,7 +232,7 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 		effective.Spec.MLPolicy.Torch.WorkerHook = trainer.WorkerHookDisabled
 	}
 
-	objects, err := render.Render(job, effective)
+	objects, err := render.Render(job, effective, o.finishedSteps...)
 	if err != nil {
 		return nil, trainjob.Errorf(trainer.ReasonRuntimeInvalid,
 			"%v. Fix spec.runtimePatches, or fix the runtime and delete ConfigMap %q to take a new snapshot.", err, name)

@@ -14,7 +14,6 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/lru"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -247,7 +246,7 @@ func (c *Controller) deadlineMessage(job *trainer.TrainJob, js *jobset.JobSet, n
 
 	message := fmt.Sprintf("The TrainJob did not finish within %d seconds (activeDeadlineSeconds) of being %s at %s.",
 		*trainjob.Limits(job).ActiveDeadlineSeconds, verb, start.UTC().Format(time.RFC3339))
-	if js != nil && slices.ContainsFunc(js.Spec.VolumeClaimPolicies, deletesClaims) {
+	if js != nil && slices.ContainsFunc(js.Spec.VolumeClaimPolicies, trainjob.DeletesClaims) {
 		message += " The PersistentVolumeClaims from volumeClaimPolicies are deleted with the JobSet."
 	}
 
@@ -262,10 +261,6 @@ func (c *Controller) deadlineMessage(job *trainer.TrainJob, js *jobset.JobSet, n
 	}
 
 	return message
-}
-
-func deletesClaims(policy jobset.VolumeClaimPolicy) bool {
-	return policy.RetentionPolicy == nil || ptr.Deref(policy.RetentionPolicy.WhenDeleted, "") != jobset.RetentionPolicyRetain
 }
 
 // syncTTL deletes a finished TrainJob whose TTL has expired.

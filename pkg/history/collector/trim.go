@@ -172,6 +172,7 @@ func summarizeTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 			FirstRunningTime:   status.FirstRunningTime,
 			CompletionTime:     status.CompletionTime,
 			TimeSpent:          status.TimeSpent,
+			Initializing:       status.Initializing,
 			Lifecycle:          status.Lifecycle,
 			Restarts:           status.Restarts,
 			RuntimeSnapshot:    status.RuntimeSnapshot,

@@ -47,6 +47,9 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 	for _, name := range omittedJobs(js) {
 		next = append(next, trainer.JobStatus{Name: name, Succeeded: 1})
 	}
+	for _, step := range trainjob.SkippedSteps(js) {
+		next = append(next, trainer.JobStatus{Name: step.Name, Succeeded: step.Replicas})
+	}
 
 	// JobSet reports the statuses in random order. Keep the current order, with new entries last.
 	position := make(map[string]int, len(current))
@@ -77,7 +80,7 @@ func HasActiveJobs(status *trainer.TrainJobStatus) bool {
 	return slices.ContainsFunc(status.JobsStatus, func(s trainer.JobStatus) bool { return s.Active > 0 })
 }
 
-// omittedJobs returns the replicated jobs of the runtime that are not part of the JobSet.
+// omittedJobs returns the replicated jobs of the runtime that no attempt runs.
 func omittedJobs(js *jobset.JobSet) []string {
 	if omitted := js.Annotations[trainer.AnnotationOmittedJobs]; omitted != "" {
 		return strings.Split(omitted, ",")

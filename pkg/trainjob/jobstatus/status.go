@@ -27,6 +27,8 @@ type Observed struct {
 	JobSet *jobset.JobSet
 	// Pods summarizes the JobSet's pods.
 	Pods trainjob.PodSummary
+	// FinishedSteps lists the JobSet's replicated jobs that precede training and have succeeded.
+	FinishedSteps []string
 	// Decision is the evaluation of the current attempt.
 	Decision recovery.Decision
 	// Error is the error that keeps the controller from creating or updating the TrainJob's objects, or nil.
@@ -81,6 +83,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 
 	applyDecision(next, observed)
 	recordAttempt(&job.Status, next, observed, timestamp)
+	recordFinishedSteps(next, observed)
 
 	state, reason, message := terminalState(observed, next)
 	if state == "" {
@@ -104,6 +107,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 
 	next.BlockedBy = nextBlockedBy(job, observed, next)
 	next.Training = nextTraining(observed, next, timestamp)
+	next.Initializing = isInitializing(observed, next)
 	next.Reason = specificReason(observed, next)
 
 	if stall := next.GetStall(); stall != nil && state == trainer.TrainJobRunning {

@@ -15,6 +15,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -69,7 +70,7 @@ var scenarios = map[string][]step{
 	},
 	"restarted until backoffLimit": {
 		{func(t *testing.T, ns string) {
-			env.NewRuntime(t, ns, builders.TorchSpec())
+			env.NewRuntime(t, ns, runtimeWithClaim())
 			env.NewTrainJob(t, ns, name, func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(1)) })
 		}, waitForStart},
 		{markFailed, waitForSecondAttempt},
@@ -94,6 +95,20 @@ var scenarios = map[string][]step{
 }
 
 var scenarioNames = slices.Sorted(maps.Keys(scenarios))
+
+func runtimeWithClaim() trainer.TrainingRuntimeSpec {
+	spec := builders.TorchSpec()
+	node := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0]
+	node.VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/data"}}
+	spec.Template.Spec.VolumeClaimPolicies = []jobset.VolumeClaimPolicy{{Templates: []corev1.PersistentVolumeClaim{{
+		ObjectMeta: metav1.ObjectMeta{Name: "data"},
+		Spec: corev1.PersistentVolumeClaimSpec{
+			AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
+			Resources:   corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}},
+		},
+	}}}}
+	return spec
+}
 
 // createGangScheduledJob creates an elastic, gang-scheduled TrainJob with a runtime patch that sets a node selector.
 func createGangScheduledJob(t *testing.T, namespace string) {
@@ -308,7 +323,7 @@ func redact(secret unstructured.Unstructured) {
 }
 
 // serverFields lists the fields that the API server assigns, and the fields derived from them.
-var serverFields = []string{"uid", "resourceVersion", "creationTimestamp", "managedFields", "digest", "timeSpent"}
+var serverFields = []string{"uid", "resourceVersion", "creationTimestamp", "managedFields", "digest", "timeSpent", trainer.AnnotationClaimsDigest}
 
 // normalize removes serverFields and timestamps from a value.
 func normalize(value any) any {

@@ -42,7 +42,7 @@ func TestWaitForPodsReady(t *testing.T) {
 	t.Run("TrainJob with unready pods is evicted and readmitted", testPodsReadyEviction)
 	t.Run("initializers count toward the timeout", testSlowInitializer)
 	t.Run("TrainJob that does not recover from a lost pod is evicted", testRecoveryTimeout)
-	t.Run("TrainJob with initializers is ready again after a restart", testPodsReadyAfterRestart)
+	t.Run("TrainJob with initializers keeps its quota, and is ready again after each restart", testPodsReadyAfterRestart)
 	t.Run("TrainJob whose backoff exceeds the timeout is evicted and readmitted", testBackoffExceedsTimeout)
 	t.Run("single-node MPI TrainJob is not evicted and releases only the worker quota, also after a restart", testSingleNodeMPI)
 }
@@ -160,12 +160,30 @@ func testPodsReadyAfterRestart(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
-	env.NewRuntime(t, namespace, withCPU(restartable(builders.InitializerSpec()), "100m"))
+	spec := harness.WithBackoffLimit(harness.WithHeldPods(builders.InitializerSpec()), 10)
+	env.NewRuntime(t, namespace, withCPU(spec, "500m"))
+	env.NewNamedRuntime(t, namespace, "small", withCPU(builders.PlainSpec(), "500m"))
 	createQueuedTrainJob(t, namespace, "a")
-	crashAttempt(t, namespace, 1)
-	env.WaitForAttempt(t, namespace, "a", 2)
+	env.WaitForAttempt(t, namespace, "a", 1)
+	createQueuedTrainJob(t, namespace, "b", builders.Runtime(trainer.TrainingRuntimeKind, "small"))
+
+	restarts := int32(harness.ShortOrLong(2, 10))
+	for attempt := int32(1); attempt <= restarts; attempt++ {
+		env.SkipNextBackoff(t, namespace, "a")
+		crashAttempt(t, namespace, attempt)
+		env.WaitForAttempt(t, namespace, "a", attempt+1)
+		waitForWorkload(t, namespace, "a", "PodsReady")
+		if jobs := env.GetJobSet(t, namespace, "a").Spec.ReplicatedJobs; len(jobs) != 1 {
+			t.Errorf("attempt %d has %d replicated jobs, want no initializers", attempt+1, len(jobs))
+		}
+		if b := env.TrainJob(t, namespace, "b"); b.Status.StartTime != nil {
+			t.Fatalf("the waiting TrainJob started during restart %d", attempt)
+		}
+	}
+
 	expectStaysReady(t, namespace)
-	completeAfterRestarts(t, namespace, 1)
+	expectHoldsQuota(t, namespace)
+	completeAfterRestarts(t, namespace, restarts)
 }
 
 func testBackoffExceedsTimeout(t *testing.T) {

@@ -61,7 +61,7 @@ func TestRepeatedEvictions(t *testing.T) {
 	expectCounts(t, f.complete(), evictions+1, 0)
 }
 
-// Every bundled runtime recovers from an eviction: through the controller, the Job or, for torchtune, JobSet.
+// Every bundled runtime recovers from an eviction: through the controller or the Job.
 func TestBundledRuntimesSurviveEviction(t *testing.T) {
 	t.Parallel()
 	env.ProvisionVolumes(t)
@@ -83,6 +83,39 @@ func TestBundledRuntimesSurviveEviction(t *testing.T) {
 			expectFailure(t, status, trainer.CategoryDisruption, trainer.FailureEvicted, pods[0])
 			expectCounts(t, status, 1, 0)
 		})
+	}
+}
+
+func TestTorchtuneKeepsItsDownloads(t *testing.T) {
+	t.Parallel()
+	env.ProvisionVolumes(t)
+	f := newFixture(t, bundledRuntime(t, "torchtune-llama3.2-1b"))
+	claimUID := func() types.UID {
+		claim, err := env.Core.CoreV1().PersistentVolumeClaims(f.namespace).Get(t.Context(), "initializer-"+jobName, metav1.GetOptions{})
+		harness.Must(t, err)
+		return claim.UID
+	}
+	f.waitForAttempt(1)
+	first := claimUID()
+
+	const evictions = 5
+	for attempt := int32(1); attempt <= evictions; attempt++ {
+		_, pods := f.waitForAttempt(attempt)
+		env.SkipNextBackoff(t, f.namespace, jobName)
+		f.evict(pods[0], exit{code: 143})
+	}
+	f.waitForAttempt(evictions + 1)
+	status := f.complete()
+	expectCounts(t, status, evictions, 0)
+
+	downloads := slices.DeleteFunc(slices.Clone(f.podsEverCreated()), func(pod *corev1.Pod) bool {
+		return !isInitializer(pod.Labels[jobset.ReplicatedJobNameKey])
+	})
+	if len(downloads) != 2 || claimUID() != first {
+		t.Errorf("got %d initializer pods and claim %s, want one pod for each of the two initializers, and claim %s", len(downloads), claimUID(), first)
+	}
+	if len(status.JobsStatus) != 3 || slices.ContainsFunc(status.JobsStatus, func(s trainer.JobStatus) bool { return s.Succeeded != 1 }) {
+		t.Errorf("got jobsStatus %+v, want three replicated jobs that have succeeded", status.JobsStatus)
 	}
 }
 

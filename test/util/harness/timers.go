@@ -51,6 +51,14 @@ func (e *Env) LengthenNextBackoff(t *testing.T, namespace, name string) {
 	Must(t, err)
 }
 
+// SkipNextBackoff makes a TrainJob restart at once after its next failure.
+func (e *Env) SkipNextBackoff(t *testing.T, namespace, name string) {
+	t.Helper()
+	patch := []byte(`{"status":{"recovery":{"shortAttempts":null}}}`)
+	_, err := e.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
+	Must(t, err)
+}
+
 // IsInBackoff reports whether the time of a TrainJob's next attempt is in the future.
 func IsInBackoff(status *trainer.TrainJobStatus) bool {
 	return status.Recovery != nil && status.Recovery.NextAttemptTime != nil && status.Recovery.NextAttemptTime.After(time.Now())

@@ -282,8 +282,8 @@ spec:
                     type: integer
                   backoffLimit:
                     description: |-
-                      backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy or
-                      volumeClaimPolicies in the template.
+                      backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy in
+                      the template.
                     format: int32
                     maximum: 2147483647
                     minimum: 0

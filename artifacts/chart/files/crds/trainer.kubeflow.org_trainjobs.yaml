@@ -102,7 +102,7 @@ spec:
                   fails the TrainJob. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
                   the value in the runtime's runPolicy; if neither is set, only the runtime's Job and JobSet policies apply. If a limit
                   is in effect, it can be changed until the TrainJob finishes, but it cannot be added or removed. It cannot be combined
-                  with a JobSet failurePolicy or volumeClaimPolicies.
+                  with a JobSet failurePolicy.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -4044,11 +4044,39 @@ spec:
                 - maxNodes
                 - minNodes
                 type: object
+              finishedSteps:
+                description: finishedSteps lists the replicated jobs that a restart
+                  does not repeat. It is set only for a TrainJob with a backoffLimit.
+                properties:
+                  claimsDigest:
+                    description: |-
+                      claimsDigest identifies the PersistentVolumeClaims from volumeClaimPolicies that the TrainJob had at the time. If one
+                      of them is replaced, all steps run again.
+                    maxLength: 64
+                    type: string
+                  replicatedJobs:
+                    description: |-
+                      replicatedJobs lists their names. Later attempts omit them, unless they mount a hostPath volume or depend on a
+                      replicated job that runs again.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                required:
+                - replicatedJobs
+                type: object
               firstRunningTime:
                 description: firstRunningTime is when the controller first observed
                   the TrainJob in the Running state.
                 format: date-time
                 type: string
+              initializing:
+                description: |-
+                  initializing is true while the TrainJob is Running only because a Job that precedes training, such as an initializer,
+                  is ready.
+                type: boolean
               jobsStatus:
                 description: |-
                   jobsStatus tracks the child Jobs of each replicated job, and is retained after the TrainJob finishes.
@@ -4541,18 +4569,18 @@ spec:
                     format: date-time
                     type: string
                   pendingSeconds:
-                    description: pendingSeconds is the time spent Pending, excluding
-                      restarts and stalls.
+                    description: pendingSeconds is the time spent Pending or initializing,
+                      excluding restarts and stalls.
                     format: int64
                     type: integer
                   restartingSeconds:
-                    description: restartingSeconds is the time spent Pending after
-                      a failure, until the TrainJob was Running again or was suspended.
+                    description: restartingSeconds is the time from a failure until
+                      the training pods were ready again or the TrainJob was suspended.
                     format: int64
                     type: integer
                   runningSeconds:
                     description: runningSeconds is the time spent Running, excluding
-                      stalls.
+                      initialization and stalls.
                     format: int64
                     type: integer
                   stalledSeconds:

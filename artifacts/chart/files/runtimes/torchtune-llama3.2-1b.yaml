@@ -12,6 +12,10 @@ spec:
     numNodes: 1
     torch:
       workerHook: Enabled
+  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  # A restart keeps the volume, and does not repeat an initializer that has finished.
+  runPolicy:
+    backoffLimit: 3
   template:
     spec:
       volumeClaimPolicies:
@@ -22,11 +26,6 @@ spec:
             accessModes: [ReadWriteOnce]
             resources:
               requests: {storage: 20Gi}
-      # JobSet restarts all pods when one fails. runPolicy.backoffLimit cannot be used, because
-      # it replaces the JobSet, which would delete the volume claim.
-      failurePolicy:
-        maxRestarts: 3
-        restartStrategy: BlockingRecreate
       replicatedJobs:
       - name: dataset-initializer
         groupName: default
@@ -100,6 +99,10 @@ spec:
                   karpenter.sh/do-not-disrupt: "true"
               spec:
                 restartPolicy: Never
+                # Leave an unresponsive node after one minute instead of five.
+                tolerations:
+                - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
+                - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 containers:
                 - name: node
                   image: ghcr.io/kubeflow/trainer/torchtune-trainer:v2.4.0

@@ -11,8 +11,8 @@ package v1alpha1
 type RunPolicyApplyConfiguration struct {
 	// activeDeadlineSeconds is the default for a TrainJob's spec.activeDeadlineSeconds.
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy or
-	// volumeClaimPolicies in the template.
+	// backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy in
+	// the template.
 	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 	// progressDeadlineSeconds is the default for a TrainJob's spec.progressDeadlineSeconds.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`

@@ -14,15 +14,15 @@ import (
 // TimeSpent records how long a TrainJob has spent in each state. The durations add up to the time from
 // its creation to lastUpdateTime. Time spent in the current state since lastUpdateTime is not included.
 type TimeSpentApplyConfiguration struct {
-	// pendingSeconds is the time spent Pending, excluding restarts and stalls.
+	// pendingSeconds is the time spent Pending or initializing, excluding restarts and stalls.
 	PendingSeconds *int64 `json:"pendingSeconds,omitempty"`
 	// suspendedSeconds is the time spent Suspended, which includes waiting for admission by Kueue.
 	SuspendedSeconds *int64 `json:"suspendedSeconds,omitempty"`
-	// runningSeconds is the time spent Running, excluding stalls.
+	// runningSeconds is the time spent Running, excluding initialization and stalls.
 	RunningSeconds *int64 `json:"runningSeconds,omitempty"`
 	// stalledSeconds is the time spent stalled, as reported in status.training.stall, or in a hang that ended an attempt.
 	StalledSeconds *int64 `json:"stalledSeconds,omitempty"`
-	// restartingSeconds is the time spent Pending after a failure, until the TrainJob was Running again or was suspended.
+	// restartingSeconds is the time from a failure until the training pods were ready again or the TrainJob was suspended.
 	RestartingSeconds *int64 `json:"restartingSeconds,omitempty"`
 	// lastUpdateTime is the last time the durations were updated.
 	LastUpdateTime *v1.Time `json:"lastUpdateTime,omitempty"`

@@ -45,7 +45,7 @@ type TrainJobSpecApplyConfiguration struct {
 	// fails the TrainJob. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
 	// the value in the runtime's runPolicy; if neither is set, only the runtime's Job and JobSet policies apply. If a limit
 	// is in effect, it can be changed until the TrainJob finishes, but it cannot be added or removed. It cannot be combined
-	// with a JobSet failurePolicy or volumeClaimPolicies.
+	// with a JobSet failurePolicy.
 	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 }
 

@@ -35,6 +35,11 @@ type TrainJobStatusApplyConfiguration struct {
 	TrainerStatus *TrainerStatusApplyConfiguration `json:"trainerStatus,omitempty"`
 	// lastProgressTime is when the progress server last received a report, according to the server's clock.
 	LastProgressTime *v1.Time `json:"lastProgressTime,omitempty"`
+	// initializing is true while the TrainJob is Running only because a Job that precedes training, such as an initializer,
+	// is ready.
+	Initializing *bool `json:"initializing,omitempty"`
+	// finishedSteps lists the replicated jobs that a restart does not repeat. It is set only for a TrainJob with a backoffLimit.
+	FinishedSteps *FinishedStepsApplyConfiguration `json:"finishedSteps,omitempty"`
 	// training describes the training pods of the current attempt. It is set when they first become ready, and cleared
 	// when they finish, are restarted or are suspended.
 	Training *TrainingStatusApplyConfiguration `json:"training,omitempty"`
@@ -155,6 +160,22 @@ func (b *TrainJobStatusApplyConfiguration) WithTrainerStatus(value *TrainerStatu
 // If called multiple times, the LastProgressTime field is set to the value of the last call.
 func (b *TrainJobStatusApplyConfiguration) WithLastProgressTime(value v1.Time) *TrainJobStatusApplyConfiguration {
 	b.LastProgressTime = &value
+	return b
+}
+
+// WithInitializing sets the Initializing field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Initializing field is set to the value of the last call.
+func (b *TrainJobStatusApplyConfiguration) WithInitializing(value bool) *TrainJobStatusApplyConfiguration {
+	b.Initializing = &value
+	return b
+}
+
+// WithFinishedSteps sets the FinishedSteps field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the FinishedSteps field is set to the value of the last call.
+func (b *TrainJobStatusApplyConfiguration) WithFinishedSteps(value *FinishedStepsApplyConfiguration) *TrainJobStatusApplyConfiguration {
+	b.FinishedSteps = value
 	return b
 }
 

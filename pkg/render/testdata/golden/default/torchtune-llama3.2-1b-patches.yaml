@@ -7,6 +7,7 @@ JobSet:
       trainer.kubeflow.org/worker-hook: trainjob-worker-hook-DIGEST
     labels:
       team: translation
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -18,9 +19,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
     replicatedJobs:
@@ -30,13 +28,16 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer
         spec:
           backoffLimit: 0
           completions: 1
           parallelism: 1
           template:
-            metadata: {}
+            metadata:
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
@@ -56,19 +57,26 @@ JobSet:
                 - mountPath: /workspace
                   name: initializer
               restartPolicy: Never
+              volumes:
+              - name: initializer
+                persistentVolumeClaim:
+                  claimName: initializer-bert
     - groupName: default
       name: model-initializer
       replicas: 1
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: model-initializer
         spec:
           backoffLimit: 0
           completions: 1
           parallelism: 1
           template:
-            metadata: {}
+            metadata:
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
@@ -88,6 +96,10 @@ JobSet:
                 - mountPath: /workspace
                   name: initializer
               restartPolicy: Never
+              volumes:
+              - name: initializer
+                persistentVolumeClaim:
+                  claimName: initializer-bert
     - dependsOn:
       - name: dataset-initializer
         status: Complete
@@ -99,6 +111,7 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
@@ -111,6 +124,7 @@ JobSet:
                 karpenter.sh/do-not-disrupt: "true"
               labels:
                 kueue.x-k8s.io/podset: node
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - command:
@@ -127,6 +141,8 @@ JobSet:
                 - tokenizer.path=/workspace/model/original/tokenizer.model
                 - checkpointer.checkpoint_dir=/workspace/model
                 env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: PET_NNODES
                   value: "1"
                 - name: PET_NPROC_PER_NODE
@@ -170,29 +186,54 @@ JobSet:
               tolerations:
               - key: nvidia.com/gpu
                 operator: Exists
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir: {}
                 name: scratch
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - name: initializer
+                persistentVolumeClaim:
+                  claimName: initializer-bert
               - configMap:
                   defaultMode: 365
                   name: trainjob-worker-hook-DIGEST
                 name: trainjob-hook
     suspend: false
-    volumeClaimPolicies:
-    - templates:
-      - metadata:
-          name: initializer
-        spec:
-          accessModes:
-          - ReadWriteOnce
-          resources:
-            requests:
-              storage: 20Gi
-        status: {}
   status:
     restarts: 0
 Nodes: 1
 TrainerJob: node
+VolumeClaims:
+- apiVersion: v1
+  kind: PersistentVolumeClaim
+  metadata:
+    annotations:
+      trainer.kubeflow.org/trainjob-uid: 11111111-2222-3333-4444-555555555555
+    labels:
+      jobset.sigs.k8s.io/jobset-name: bert
+      trainer.kubeflow.org/trainjob-name: bert
+    name: initializer-bert
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
+  spec:
+    accessModes:
+    - ReadWriteOnce
+    resources:
+      requests:
+        storage: 20Gi
+  status: {}

@@ -6,6 +6,7 @@ JobSet:
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
       trainer.kubeflow.org/worker-hook: trainjob-worker-hook-DIGEST
     labels:
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: tune
     name: tune
     namespace: research
@@ -17,9 +18,6 @@ JobSet:
       name: tune
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
     replicatedJobs:
@@ -29,13 +27,16 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer
         spec:
           backoffLimit: 0
           completions: 1
           parallelism: 1
           template:
-            metadata: {}
+            metadata:
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
@@ -55,19 +56,26 @@ JobSet:
                 - mountPath: /workspace
                   name: initializer
               restartPolicy: Never
+              volumes:
+              - name: initializer
+                persistentVolumeClaim:
+                  claimName: initializer-tune
     - groupName: default
       name: model-initializer
       replicas: 1
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: model-initializer
         spec:
           backoffLimit: 0
           completions: 1
           parallelism: 1
           template:
-            metadata: {}
+            metadata:
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
@@ -90,6 +98,10 @@ JobSet:
                 - mountPath: /workspace
                   name: initializer
               restartPolicy: Never
+              volumes:
+              - name: initializer
+                persistentVolumeClaim:
+                  claimName: initializer-tune
     - dependsOn:
       - name: dataset-initializer
         status: Complete
@@ -101,6 +113,7 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
@@ -111,6 +124,8 @@ JobSet:
               annotations:
                 cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
                 karpenter.sh/do-not-disrupt: "true"
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - args:
@@ -127,6 +142,8 @@ JobSet:
                 - tokenizer.path=/workspace/model/original/tokenizer.model
                 - checkpointer.checkpoint_dir=/workspace/model
                 env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: PET_NNODES
                   value: "1"
                 - name: PET_NPROC_PER_NODE
@@ -158,27 +175,53 @@ JobSet:
                   name: trainjob-hook
                   readOnly: true
               restartPolicy: Never
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - name: initializer
+                persistentVolumeClaim:
+                  claimName: initializer-tune
               - configMap:
                   defaultMode: 365
                   name: trainjob-worker-hook-DIGEST
                 name: trainjob-hook
     suspend: false
-    volumeClaimPolicies:
-    - templates:
-      - metadata:
-          name: initializer
-        spec:
-          accessModes:
-          - ReadWriteOnce
-          resources:
-            requests:
-              storage: 20Gi
-        status: {}
   status:
     restarts: 0
 Nodes: 1
 TrainerJob: node
+VolumeClaims:
+- apiVersion: v1
+  kind: PersistentVolumeClaim
+  metadata:
+    annotations:
+      trainer.kubeflow.org/trainjob-uid: 11111111-2222-3333-4444-555555555555
+    labels:
+      jobset.sigs.k8s.io/jobset-name: tune
+      trainer.kubeflow.org/trainjob-name: tune
+    name: initializer-tune
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: tune
+      uid: 11111111-2222-3333-4444-555555555555
+  spec:
+    accessModes:
+    - ReadWriteOnce
+    resources:
+      requests:
+        storage: 20Gi
+  status: {}

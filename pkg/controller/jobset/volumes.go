@@ -1,0 +1,147 @@
+package jobset
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// finishedSteps returns the steps to omit when rendering. An existing JobSet keeps the steps that it was created with.
+func finishedSteps(o *observation) []string {
+	if o.jobSet == nil {
+		return ptr.Deref(o.job.Status.FinishedSteps, trainer.FinishedSteps{}).ReplicatedJobs
+	}
+
+	var names []string
+	for _, step := range trainjob.SkippedSteps(o.jobSet) {
+		names = append(names, step.Name)
+	}
+
+	return names
+}
+
+// ensureVolumeClaims creates the missing claims, and returns the digest of all claims. If these are not the claims that the
+// finished steps wrote to, it changes the observation so that the steps are rendered again.
+//
+// Claims are not watched. After a conflict, the sync is retried with backoff.
+func (c *Controller) ensureVolumeClaims(ctx context.Context, o *observation, claims []*corev1.PersistentVolumeClaim) (string, error) {
+	client := c.KubeClient.CoreV1().PersistentVolumeClaims(o.job.Namespace)
+
+	var uids []string
+	for _, desired := range claims {
+		// Read first, because a full ResourceQuota also rejects the creation of a claim that exists.
+		actual, err := client.Get(ctx, desired.Name, metav1.GetOptions{})
+		switch {
+		case apierrors.IsNotFound(err):
+			if actual, err = client.Create(ctx, desired, metav1.CreateOptions{}); err != nil {
+				return "", fmt.Errorf("failed to create PersistentVolumeClaim %q: %w", desired.Name, err)
+			}
+			klog.FromContext(ctx).Info("Created PersistentVolumeClaim", "object", klog.KObj(actual))
+		case err != nil:
+			return "", fmt.Errorf("failed to get PersistentVolumeClaim %q: %w", desired.Name, err)
+		default:
+			if problem := claimConflict(desired, actual); problem != "" {
+				return "", trainjob.Errorf(trainer.ReasonVolumeClaimConflict,
+					"PersistentVolumeClaim %q %s. The request will be retried within a minute.", actual.Name, problem)
+			}
+		}
+		uids = append(uids, string(actual.UID))
+	}
+
+	digest := claimsDigest(uids)
+	if steps := o.job.Status.FinishedSteps; steps != nil && steps.ClaimsDigest != digest {
+		o.finishedSteps = nil
+		o.render = sync.OnceValues(func() (*render.Objects, error) { return c.render(o) })
+	}
+
+	return digest, nil
+}
+
+// claimConflict returns why a TrainJob cannot use an existing claim and how to fix that, or "" if it can use the claim.
+func claimConflict(desired, actual *corev1.PersistentVolumeClaim) string {
+	const fix = ". Delete it, or use another TrainJob name"
+
+	switch {
+	case !actual.DeletionTimestamp.IsZero():
+		return "is being deleted. It is recreated once no pod uses it"
+	case actual.Annotations[trainer.AnnotationTrainJobUID] == desired.Annotations[trainer.AnnotationTrainJobUID]:
+		return ""
+	case len(actual.OwnerReferences) > 0:
+		return "already exists and has another owner" + fix
+	case len(desired.OwnerReferences) > 0:
+		return "already exists, and is reused only if the runtime's volumeClaimPolicies set retentionPolicy.whenDeleted to Retain" + fix
+	case !matchesTemplate(&desired.Spec, &actual.Spec):
+		return "already exists, and its spec differs from the template in the runtime's volumeClaimPolicies" + fix
+	}
+
+	return ""
+}
+
+// matchesTemplate reports whether a claim has the value of each field that the template sets. Kubernetes fills in the others.
+func matchesTemplate(template, claim *corev1.PersistentVolumeClaimSpec) bool {
+	// DeepDerivative ignores an empty string, which here means "no storage class".
+	if template.StorageClassName != nil && !ptr.Equal(template.StorageClassName, claim.StorageClassName) {
+		return false
+	}
+
+	return equality.Semantic.DeepDerivative(template, claim)
+}
+
+// lostVolumeClaim reports whether one of the claims that the JobSet was created with has been deleted or replaced.
+func (c *Controller) lostVolumeClaim(ctx context.Context, o *observation, claims []*corev1.PersistentVolumeClaim) (bool, error) {
+	var uids []string
+	for _, desired := range claims {
+		actual, err := c.KubeClient.CoreV1().PersistentVolumeClaims(desired.Namespace).Get(ctx, desired.Name, metav1.GetOptions{})
+		switch {
+		case apierrors.IsNotFound(err):
+			return true, nil
+		case err != nil:
+			return false, fmt.Errorf("failed to get PersistentVolumeClaim %q: %w", desired.Name, err)
+		case !actual.DeletionTimestamp.IsZero():
+			return true, nil
+		}
+		uids = append(uids, string(actual.UID))
+	}
+
+	return len(uids) > 0 && claimsDigest(uids) != o.jobSet.Annotations[trainer.AnnotationClaimsDigest], nil
+}
+
+// replaceSuspendedJobSet deletes a JobSet that has lost a claim. Only a new JobSet can run the steps again that fill the claim.
+func (c *Controller) replaceSuspendedJobSet(ctx context.Context, o *observation) error {
+	js, err := c.getLiveJobSet(ctx, o.jobSet)
+	if err != nil {
+		return err
+	}
+
+	if err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Delete(ctx, js.Name, backgroundDeletion(js.UID)); err != nil {
+		return fmt.Errorf("failed to delete JobSet %q: %w", js.Name, err)
+	}
+	klog.FromContext(ctx).Info("Deleted JobSet, because one of its PersistentVolumeClaims was deleted")
+
+	return nil
+}
+
+// claimsDigest returns the value of trainer.AnnotationClaimsDigest for the claims with the given UIDs, or "" if there are none.
+func claimsDigest(uids []string) string {
+	if len(uids) == 0 {
+		return ""
+	}
+
+	sum := sha256.Sum256([]byte(strings.Join(uids, ",")))
+
+	return hex.EncodeToString(sum[:16])
+}

@@ -1,0 +1,133 @@
+package render
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+// maxVolumeClaims limits the claims that the controller creates for a TrainJob, because each costs an API request per attempt.
+const maxVolumeClaims = 50
+
+var volumeClaimPoliciesPath = field.NewPath("spec", "template", "spec", "volumeClaimPolicies")
+
+// ValidateVolumeClaims checks that each template in volumeClaimPolicies is mounted, and shares its name with neither a volume
+// nor another template.
+func ValidateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
+	mounts := sets.New[string]()
+	volumes := sets.New[string]()
+	for i := range spec.ReplicatedJobs {
+		pod := &spec.ReplicatedJobs[i].Template.Spec.Template.Spec
+		mounts.Insert(mountedVolumes(pod).UnsortedList()...)
+		for _, volume := range pod.Volumes {
+			volumes.Insert(volume.Name)
+		}
+	}
+
+	var errs field.ErrorList
+	templates := sets.New[string]()
+	for i, policy := range spec.VolumeClaimPolicies {
+		for k, claim := range policy.Templates {
+			path := volumeClaimPoliciesPath.Index(i).Child("templates").Index(k).Child("metadata", "name")
+			name := textutil.TruncateValue(claim.Name, maxValueBytes)
+			if volumes.Has(claim.Name) {
+				errs = append(errs, field.Invalid(path, name, "must not match the name of a volume in a pod template"))
+			}
+			if templates.Has(claim.Name) {
+				errs = append(errs, field.Invalid(path, name, "must not match the name of another template"))
+			}
+			if !mounts.Has(claim.Name) {
+				errs = append(errs, field.Invalid(path, name, "must match a volumeMount in at least one container").WithOrigin(OriginPatchable))
+			}
+			templates.Insert(claim.Name)
+		}
+	}
+
+	return errs
+}
+
+// extractVolumeClaims replaces the JobSet's volumeClaimPolicies with plain volumes, and returns the claims that they refer to.
+// The claims are those that JobSet would create, except that they outlive the JobSet.
+func extractVolumeClaims(js *jobset.JobSet, job *trainer.TrainJob) ([]*corev1.PersistentVolumeClaim, field.ErrorList) {
+	if errs := ValidateVolumeClaims(&js.Spec); len(errs) > 0 {
+		return nil, errs
+	}
+
+	var claims []*corev1.PersistentVolumeClaim
+	var volumes []corev1.Volume
+	for _, policy := range js.Spec.VolumeClaimPolicies {
+		for i := range policy.Templates {
+			claim := newVolumeClaim(job, &policy.Templates[i])
+			if trainjob.DeletesClaims(policy) {
+				claim.OwnerReferences = []metav1.OwnerReference{trainjob.OwnerReference(job)}
+			}
+			claims = append(claims, claim)
+			volumes = append(volumes, corev1.Volume{
+				Name:         policy.Templates[i].Name,
+				VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim.Name}},
+			})
+		}
+	}
+	if len(claims) > maxVolumeClaims {
+		err := field.TooMany(volumeClaimPoliciesPath, len(claims), maxVolumeClaims)
+		err.Detail += " in all of its templates lists, because the TrainJob has a backoffLimit"
+		return nil, field.ErrorList{err}
+	}
+
+	js.Spec.VolumeClaimPolicies = nil
+	for i := range js.Spec.ReplicatedJobs {
+		pod := &js.Spec.ReplicatedJobs[i].Template.Spec.Template.Spec
+		mounts := mountedVolumes(pod)
+		for _, volume := range volumes {
+			if mounts.Has(volume.Name) {
+				pod.Volumes = append(pod.Volumes, *volume.DeepCopy())
+			}
+		}
+	}
+
+	return claims, nil
+}
+
+// newVolumeClaim returns a claim without an owner. It shares memory with the template.
+func newVolumeClaim(job *trainer.TrainJob, template *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
+	claim := &corev1.PersistentVolumeClaim{
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaim"},
+		ObjectMeta: metav1.ObjectMeta{
+			Name:        template.Name + "-" + job.Name,
+			Namespace:   job.Namespace,
+			Labels:      template.Labels,
+			Annotations: template.Annotations,
+		},
+		Spec: template.Spec,
+	}
+	metav1.SetMetaDataLabel(&claim.ObjectMeta, jobset.JobSetNameKey, job.Name)
+	metav1.SetMetaDataLabel(&claim.ObjectMeta, trainer.LabelTrainJobName, job.Name)
+	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, trainer.AnnotationTrainJobUID, string(job.UID))
+
+	return claim
+}
+
+// mountedVolumes returns the names of the volumes that the containers of a pod mount.
+func mountedVolumes(pod *corev1.PodSpec) sets.Set[string] {
+	names := sets.New[string]()
+	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
+		for _, mount := range container.VolumeMounts {
+			names.Insert(mount.Name)
+		}
+	}
+
+	return names
+}
+
+func mountsHostPath(pod *corev1.PodSpec) bool {
+	mounts := mountedVolumes(pod)
+	return slices.ContainsFunc(pod.Volumes, func(volume corev1.Volume) bool { return volume.HostPath != nil && mounts.Has(volume.Name) })
+}

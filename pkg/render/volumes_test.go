@@ -1,0 +1,163 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+const torchtuneRuntime = "torchtune-llama3.2-1b"
+
+func TestVolumeClaims(t *testing.T) {
+	job := trainJob()
+
+	t.Run("the TrainJob owns a claim unless it is retained", func(t *testing.T) {
+		for retention, wantOwners := range map[jobset.RetentionPolicyType]int{jobset.RetentionPolicyDelete: 1, jobset.RetentionPolicyRetain: 0} {
+			runtime := loadRuntime(t, job, torchtuneRuntime)
+			runtime.Spec.Template.Spec.VolumeClaimPolicies[0].RetentionPolicy = &jobset.VolumeRetentionPolicy{WhenDeleted: &retention}
+
+			claim := mustRender(t, job, runtime).VolumeClaims[0]
+			if claim.Name != "initializer-"+job.Name || len(claim.OwnerReferences) != wantOwners {
+				t.Errorf("%s: got claim %s with owners %v, want JobSet's name and %d owners", retention, claim.Name, claim.OwnerReferences, wantOwners)
+			}
+		}
+	})
+	t.Run("JobSet creates the claims without a backoffLimit", func(t *testing.T) {
+		runtime := loadRuntime(t, job, torchtuneRuntime)
+		runtime.Spec.RunPolicy = nil
+
+		objects := mustRender(t, job, runtime)
+		if policies := objects.JobSet.Spec.VolumeClaimPolicies; len(objects.VolumeClaims) != 0 || len(policies) != 1 {
+			t.Errorf("got claims %v and policies %v, want only the policy", objects.VolumeClaims, policies)
+		}
+	})
+	t.Run("the number of claims is limited", func(t *testing.T) {
+		runtime := loadRuntime(t, job, torchtuneRuntime)
+		spec := &runtime.Spec.Template.Spec
+		container := &spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0]
+		var policy jobset.VolumeClaimPolicy
+		for i := range maxVolumeClaims {
+			name := fmt.Sprint("v", i)
+			policy.Templates = append(policy.Templates, corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: name}})
+			container.VolumeMounts = append(container.VolumeMounts, corev1.VolumeMount{Name: name, MountPath: "/" + name})
+		}
+		spec.VolumeClaimPolicies = append(spec.VolumeClaimPolicies, policy)
+
+		if _, err := Render(job, runtime); err == nil || !strings.Contains(err.Error(), "volumeClaimPolicies: Too many: 51") {
+			t.Errorf("got error %v, want too many claims", err)
+		}
+	})
+}
+
+func TestOmitFinishedSteps(t *testing.T) {
+	const dataset, model = trainer.StepDatasetInitializer, trainer.StepModelInitializer
+	after := func(name string) []jobset.DependsOn {
+		return []jobset.DependsOn{{Name: name, Status: jobset.DependencyComplete}}
+	}
+	useHostPath := func(spec *jobset.JobSetSpec) {
+		spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Volumes[0].VolumeSource = corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{}}
+	}
+	chain := func(spec *jobset.JobSetSpec) {
+		spec.ReplicatedJobs[1].DependsOn = after(dataset)
+		spec.ReplicatedJobs[2].DependsOn = after(model)
+	}
+
+	for name, tc := range map[string]struct {
+		changes  []func(*jobset.JobSetSpec)
+		finished []string
+		// want lists each replicated job with its dependencies.
+		want []string
+	}{
+		"one of two":              {finished: []string{dataset}, want: []string{model, "node " + model}},
+		"both":                    {finished: []string{dataset, model}, want: []string{"node"}},
+		"never the training pods": {finished: []string{dataset, model, "node"}, want: []string{"node"}},
+		"an indirect dependency":  {changes: []func(*jobset.JobSetSpec){chain}, finished: []string{dataset, model}, want: []string{"node"}},
+		"not with a hostPath": {
+			changes:  []func(*jobset.JobSetSpec){useHostPath},
+			finished: []string{dataset, model},
+			want:     []string{dataset, "node " + dataset},
+		},
+		"not after a step that runs again": {
+			changes:  []func(*jobset.JobSetSpec){chain, useHostPath},
+			finished: []string{dataset, model},
+			want:     []string{dataset, model + " " + dataset, "node " + model},
+		},
+		"not if training needs it to be ready": {
+			changes:  []func(*jobset.JobSetSpec){func(spec *jobset.JobSetSpec) { spec.ReplicatedJobs[2].DependsOn[0].Status = jobset.DependencyReady }},
+			finished: []string{dataset, model},
+			want:     []string{dataset, "node " + dataset},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runtime := Runtime{Spec: builders.InitializerSpec()}
+			runtime.Spec.Template.Spec.SuccessPolicy = &jobset.SuccessPolicy{TargetReplicatedJobs: []string{dataset, model, "node"}}
+			for _, change := range tc.changes {
+				change(&runtime.Spec.Template.Spec)
+			}
+
+			// Kueue's patch names every replicated job.
+			job := trainJob()
+			job.Spec.RuntimePatches = []trainer.RuntimePatch{{Manager: "m", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
+				Template: &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{
+					{Name: dataset, Template: &trainer.JobTemplatePatch{Metadata: &metav1.ObjectMeta{Labels: map[string]string{"a": "b"}}}},
+				}}},
+			}}}
+			objects, err := Render(job, runtime, tc.finished...)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			var got, names []string
+			for _, rjob := range objects.JobSet.Spec.ReplicatedJobs {
+				line := rjob.Name
+				for _, dependency := range rjob.DependsOn {
+					line += " " + dependency.Name
+				}
+				got = append(got, line)
+				names = append(names, rjob.Name)
+			}
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("unexpected replicated jobs (-want +got):\n%s", diff)
+			}
+			if targets := objects.JobSet.Spec.SuccessPolicy.TargetReplicatedJobs; !slices.Equal(targets, names) {
+				t.Errorf("got success policy targets %v, want %v", targets, names)
+			}
+			if skipped := trainjob.SkippedSteps(objects.JobSet); len(skipped)+len(names) != 3 {
+				t.Errorf("got skipped steps %v, want all that are not in %v", skipped, names)
+			}
+		})
+	}
+}
+
+// MPI workers do not wait for an initializer, which therefore belongs to their gang.
+func TestFinishedStepLeavesGang(t *testing.T) {
+	const step = trainer.StepDatasetInitializer
+	runtime := Runtime{Spec: builders.MPISpec()}
+	runtime.Spec.PodGroupPolicy = &trainer.PodGroupPolicy{}
+	runtime.Spec.PodGroupPolicy.Coscheduling = &trainer.CoschedulingPodGroupPolicySource{}
+	spec := &runtime.Spec.Template.Spec
+	launcher, workers := spec.ReplicatedJobs[0], spec.ReplicatedJobs[1]
+	launcher.DependsOn = []jobset.DependsOn{{Name: step, Status: jobset.DependencyComplete}, {Name: workers.Name, Status: jobset.DependencyReady}}
+	spec.ReplicatedJobs = []jobset.ReplicatedJob{builders.ReplicatedJob(step, step, step), workers, launcher}
+
+	size := func(finished ...string) int64 {
+		objects, err := Render(trainJob(), runtime, finished...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return objects.Gang[0].Object["spec"].(map[string]any)["minMember"].(int64)
+	}
+	if before, after := size(), size(step); after != before-1 {
+		t.Errorf("got gangs of %d and %d pods, want one fewer without the initializer", before, after)
+	}
+}
