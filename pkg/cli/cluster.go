@@ -27,6 +27,7 @@ import (
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
@@ -140,7 +141,7 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 	})
 	read("saved logs", func() error {
 		logs, err := c.savedLogs(ctx, job)
-		o.SavedLogs = logs.Attempts()
+		o.SavedLogs = logs[savedlogs.Cause].Attempts()
 
 		return err
 	})

@@ -58,6 +58,9 @@ standard error. It exits when the TrainJob finishes, with code 0 only if it has 
   # Print the saved log of the failed second attempt
   kubectl trainjob logs bert --attempt=2
 
+  # Print the last lines of pod 0 in that attempt
+  kubectl trainjob logs bert --attempt=2 --index=0
+
   # Include the dataset and model initializers
   kubectl trainjob logs bert --all-pods`,
 	}, l.run)

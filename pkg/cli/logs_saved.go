@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -19,10 +20,11 @@ import (
 
 // addAttemptFlag adds --attempt. Call it after the other flags have been added.
 func (l *logOptions) addAttemptFlag(cmd *cobra.Command) {
-	cmd.Flags().Int32Var(&l.attempt, "attempt", 0, "Print the saved end of the log that explains why this attempt failed.")
+	cmd.Flags().Int32Var(&l.attempt, "attempt", 0,
+		"Print the saved end of the log that explains why this attempt failed or, with --index=0, of pod 0's log.")
 	l.hasAttempt = func() bool { return cmd.Flags().Changed("attempt") }
 
-	for _, other := range []string{"all-pods", "container", "follow", "index", "previous", "since"} {
+	for _, other := range []string{"all-pods", "container", "follow", "previous", "since"} {
 		cmd.MarkFlagsMutuallyExclusive("attempt", other)
 	}
 }
@@ -37,12 +39,32 @@ func (l *logOptions) printAttempt(ctx context.Context, c *cluster, name string) 
 		return fmt.Errorf("invalid --attempt value %d: must be between 1 and %d", l.attempt, latest)
 	}
 
-	log, err := c.savedLog(ctx, job, l.attempt)
+	saved, err := c.savedLogs(ctx, job)
 	if err != nil {
 		return err
 	}
 
-	return l.printSavedLog(log)
+	record := attemptRecord(job, l.attempt)
+	causeLog, hasCause := saved[savedlogs.Cause][l.attempt]
+	firstPodLog, hasFirstPod := saved[savedlogs.FirstPod][l.attempt]
+	selectsCause := l.index < 0 || int(ptr.Deref(record.Index, -1)) == l.index
+
+	switch {
+	case l.index == 0 && hasFirstPod:
+		return l.printSavedLog(firstPodLog)
+	case selectsCause && hasCause:
+		return l.printSavedLog(causeLog)
+	case l.index < 0 && hasFirstPod:
+		fmt.Fprintf(l.ErrOut, "The cause of attempt %d has no saved log. This is the log of pod 0.\n", l.attempt)
+		return l.printSavedLog(firstPodLog)
+	case l.index > 0 && !selectsCause:
+		return fmt.Errorf("pod %d has no saved log for attempt %d: use --index=0, or omit --index for the pod that caused the failure",
+			l.index, l.attempt)
+	case l.index == 0:
+		return missingLogError(job, l.attempt, saved, savedlogs.FirstPod)
+	}
+
+	return missingLogError(job, l.attempt, saved, savedlogs.Cause)
 }
 
 // printLogOfDeletedPod prints the saved log if the TrainJob has failed, and the pod that caused the failure is selected but no
@@ -83,7 +105,7 @@ func (l *logOptions) selectsCause(cause *trainer.Failure) bool {
 }
 
 func (l *logOptions) printSavedLog(log string) error {
-	lines := slices.Collect(strings.Lines(log))
+	lines := slices.Collect(strings.Lines(printableLog(log)))
 	if l.tail >= 0 {
 		lines = lines[max(int64(len(lines))-l.tail, 0):]
 	}
@@ -93,31 +115,35 @@ func (l *logOptions) printSavedLog(log string) error {
 	return err
 }
 
-// savedLog returns the saved log of an attempt, or an error that explains why there is none.
+// printableLog returns an untrusted log without control characters, and with a final newline.
+func printableLog(log string) string {
+	return strings.TrimSuffix(redact.StripControl(log), "\n") + "\n"
+}
+
+// savedLog returns the saved log of an attempt's cause, or an error that explains why there is none.
 func (c *cluster) savedLog(ctx context.Context, job *trainer.TrainJob, attempt int32) (string, error) {
-	logs, err := c.savedLogs(ctx, job)
+	saved, err := c.savedLogs(ctx, job)
 	if err != nil {
 		return "", err
 	}
 
-	log, found := logs[attempt]
+	log, found := saved[savedlogs.Cause][attempt]
 	if !found {
-		return "", fmt.Errorf("attempt %d of TrainJob %s/%s has no saved log: %s",
-			attempt, job.Namespace, job.Name, explainMissingLog(job, attempt, logs))
+		return "", missingLogError(job, attempt, saved, savedlogs.Cause)
 	}
 
-	return strings.TrimSuffix(redact.StripControl(log), "\n") + "\n", nil
+	return printableLog(log), nil
 }
 
 // savedLogs returns all saved logs of a TrainJob.
-func (c *cluster) savedLogs(ctx context.Context, job *trainer.TrainJob) (savedlogs.Logs, error) {
+func (c *cluster) savedLogs(ctx context.Context, job *trainer.TrainJob) (savedlogs.Saved, error) {
 	if len(job.Status.Attempts) == 0 {
-		return savedlogs.Logs{}, nil
+		return savedlogs.Saved{}, nil
 	}
 
 	cm, err := c.core.CoreV1().ConfigMaps(job.Namespace).Get(ctx, savedlogs.Name(job.Name), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return savedlogs.Logs{}, nil
+		return savedlogs.Saved{}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -126,17 +152,30 @@ func (c *cluster) savedLogs(ctx context.Context, job *trainer.TrainJob) (savedlo
 	return savedlogs.Decode(job, cm)
 }
 
-func explainMissingLog(job *trainer.TrainJob, attempt int32, logs savedlogs.Logs) string {
-	records := job.Status.Attempts
-	i := slices.IndexFunc(records, func(r trainer.AttemptRecord) bool { return r.Attempt == attempt })
+// attemptRecord returns the record of an attempt, or the zero value if the status has none.
+func attemptRecord(job *trainer.TrainJob, attempt int32) trainer.AttemptRecord {
+	if i := slices.IndexFunc(job.Status.Attempts, func(r trainer.AttemptRecord) bool { return r.Attempt == attempt }); i >= 0 {
+		return job.Status.Attempts[i]
+	}
+
+	return trainer.AttemptRecord{}
+}
+
+func missingLogError(job *trainer.TrainJob, attempt int32, saved savedlogs.Saved, kind savedlogs.Kind) error {
+	return fmt.Errorf("attempt %d of TrainJob %s/%s has no saved log: %s",
+		attempt, job.Namespace, job.Name, explainMissingLog(job, attempt, saved[kind], kind))
+}
+
+func explainMissingLog(job *trainer.TrainJob, attempt int32, logs savedlogs.Logs, kind savedlogs.Kind) string {
+	record := attemptRecord(job, attempt)
 
 	switch {
 	case trainjob.Limits(job).BackoffLimit == nil:
 		return "logs are saved only for a TrainJob with a backoffLimit"
-	case i < 0 && attempt > job.Status.Restarts:
+	case record.Attempt == 0 && attempt > job.Status.Restarts:
 		return "omit --attempt to print the logs of the latest attempt"
-	case i >= 0 && trainjob.IsDisruption(records[i].Category):
-		return "a disruption ended it. " + collapseWhitespace(records[i].Message)
+	case kind == savedlogs.Cause && trainjob.IsDisruption(record.Category):
+		return "a disruption ended it. " + collapseWhitespace(record.Message)
 	case len(logs) > 0:
 		return fmt.Sprintf("only attempts %v have one", logs.Attempts())
 	}

@@ -26,7 +26,7 @@ func jobWithAttempts() *trainer.TrainJob {
 	job.Status.Attempts = []trainer.AttemptRecord{
 		{Attempt: 1, ReadyTime: new(metav1.NewTime(builders.Time(-75))), EndTime: ended, Counted: true, Message: "KeyError: 1"},
 		{Attempt: 2, EndTime: ended, Category: trainer.CategoryDisruption, Message: "Pod 1 was evicted"},
-		{Attempt: 3, EndTime: ended, Counted: true, Message: "KeyError: 3"},
+		{Attempt: 3, EndTime: ended, Counted: true, Index: new(int32(1)), Message: "KeyError: 3"},
 	}
 
 	return job
@@ -37,7 +37,10 @@ func TestSavedLogs(t *testing.T) {
 	c := &cluster{
 		namespace: job.Namespace,
 		trainer:   trainerfake.NewSimpleClientset(job).TrainerV1alpha1(),
-		core:      kubefake.NewSimpleClientset(savedlogs.Encode(job, savedlogs.Logs{3: "step 1\n\x1b[2JKeyError: 3"})),
+		core: kubefake.NewSimpleClientset(savedlogs.Encode(job, savedlogs.Saved{
+			savedlogs.Cause:    {3: "step 1\n\x1b[2JKeyError: 3"},
+			savedlogs.FirstPod: {2: "loss 0.2", 3: "\x1b[2Jloss 0.3"},
+		})),
 	}
 
 	for name, tc := range map[string]struct {
@@ -45,9 +48,13 @@ func TestSavedLogs(t *testing.T) {
 		index   int
 		want    string
 	}{
-		"a saved log":                  {attempt: 3, want: "step 1\nKeyError: 3\n"},
-		"a log that was not saved":     {attempt: 1, want: "only attempts [3] have one"},
-		"a disruption":                 {attempt: 2, want: "a disruption ended it. Pod 1 was evicted"},
+		"a saved log":                  {attempt: 3, index: -1, want: "step 1\nKeyError: 3\n"},
+		"a log that was not saved":     {attempt: 1, index: -1, want: "only attempts [3] have one"},
+		"a disruption":                 {attempt: 2, index: -1, want: "This is the log of pod 0.\nloss 0.2\n"},
+		"pod 0":                        {attempt: 3, index: 0, want: "loss 0.3\n"},
+		"pod 0 without a log":          {attempt: 1, index: 0, want: "only attempts [2 3] have one"},
+		"the cause by its index":       {attempt: 3, index: 1, want: "KeyError: 3\n"},
+		"another pod":                  {attempt: 3, index: 2, want: "pod 2 has no saved log for attempt 3: use --index=0"},
 		"an attempt that did not run":  {attempt: 4, want: "invalid --attempt value 4: must be between 1 and 3"},
 		"the failed pod was deleted":   {index: -1, want: "saved log of attempt 3.\nstep 1\n"},
 		"the flags select another pod": {index: 0, want: "has no pod with index 0"},

@@ -68,7 +68,10 @@ func testFiveFaults(t *testing.T) {
 	for i, want := range []string{"KeyError: 'label'", cudaError, "waiting for rank 3"} {
 		expectMatches(t, plugin("logs", r.job, "--attempt", fmt.Sprint(i+1)), "End of the log of pod "+r.job+"-node-0-1-", want)
 	}
-	expectMatches(t, plugin("logs", r.job, "--attempt", "4"), "a disruption ended it")
+	expectMatches(t, plugin("logs", r.job, "--attempt", "4"), "This is the log of pod 0")
+	for attempt := 1; attempt <= 5; attempt++ {
+		expectMatches(t, plugin("logs", r.job, "--attempt", fmt.Sprint(attempt), "--index", "0"), r.job+"-node-0-0-", `epoch \d+/\d+ loss`)
+	}
 	expectMatches(t, plugin("logs", r.job, "--attempt", "5"), faultMarker)
 
 	status := r.getJob().Status

@@ -17,12 +17,13 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
+	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 )
 
 const (
 	// maxDelay is how long the end of an attempt waits for its logs. Saving continues afterward.
 	maxDelay = 2 * time.Second
-	// maxEarlyReads limits the logs that are read while the root cause can still change.
+	// maxEarlyReads limits the logs of each kind that are read before the attempt ends.
 	maxEarlyReads = 3
 	// workers far exceeds workersPerNamespace, because an unresponsive kubelet blocks a worker for the whole timeout.
 	workers             = 128
@@ -59,8 +60,11 @@ type jobState struct {
 type request struct {
 	// key is the key in the work queue. Its name is the TrainJob's, followed by a slash and the source.
 	key    cache.ObjectName
+	jobSet types.UID
+	kind   savedlogs.Kind
 	source source
-	cause  *trainer.Failure
+	// cause is the failure that the log may explain. For the log of pod 0, only its attempt is set.
+	cause *trainer.Failure
 	// owners holds the Jobs that can have created the pod.
 	owners []*podinfo.Job
 
@@ -84,15 +88,16 @@ func NewController(config *controller.Config, onChange func(cache.ObjectName)) *
 // Run starts the workers and blocks until ctx is done.
 func (c *Controller) Run(ctx context.Context) { c.queue.Run(ctx, workers) }
 
-// Observe requests the log of a new root cause, and drops the logs that are no longer needed. Call it first in every sync.
+// Observe requests the logs of a new root cause and of pod 0, and drops the logs that are no longer needed. Call it first in
+// every sync.
 func (c *Controller) Observe(a Attempt) {
 	state := c.state.Get(a.Job)
-	cause := c.findCause(a)
+	wantsLog := c.wantsLog(a)
 
 	// Once the attempt is ending, its logs stay even if a stale cache shows no cause.
 	isCurrent := a.JobSet != nil && a.JobSet.UID == state.jobSet
 	isRecorded := trainjob.IsFinished(a.Job) || trainjob.AttemptEnded(&a.Job.Status, a.JobSet)
-	isNeeded := cause != nil || !state.deadline.IsZero()
+	isNeeded := wantsLog || !state.deadline.IsZero()
 	if !isCurrent || isRecorded || !isNeeded {
 		state = jobState{requests: slices.DeleteFunc(slices.Clone(state.requests), func(r *request) bool { return !r.isUnsaved() })}
 	}
@@ -102,6 +107,15 @@ func (c *Controller) Observe(a Attempt) {
 	} else {
 		c.state.Update(a.Job, func(stored *jobState) { *stored = state })
 	}
+	if !wantsLog {
+		return
+	}
+
+	if len(state.ofKind(savedlogs.FirstPod)) < maxEarlyReads {
+		c.requestFirstPod(a)
+	}
+
+	cause := findCause(a)
 	if cause == nil {
 		return
 	}
@@ -110,16 +124,15 @@ func (c *Controller) Observe(a Attempt) {
 	if cause.Reason == trainer.FailurePeerFailed {
 		limit = 1 // Leave the other reads for the real cause, which usually follows.
 	}
-	if cause.Pod != "" && len(state.requests) < limit {
+	if cause.Pod != "" && len(state.ofKind(savedlogs.Cause)) < limit {
 		c.request(a, cause)
 	}
 }
 
-// ReadBeforeEnd requests the logs of the root cause and the suspects, if the decision ends the attempt. It returns how much longer
-// the status write should wait for them, or zero.
+// ReadBeforeEnd requests the logs of the root cause, the suspects and pod 0, if the decision ends the attempt. It returns how much
+// longer the status write should wait for them, or zero.
 func (c *Controller) ReadBeforeEnd(a Attempt, now time.Time) time.Duration {
-	cause := c.findCause(a)
-	if cause == nil || !a.Decision.EndsWithFailure() {
+	if !c.wantsLog(a) || !a.Decision.EndsWithFailure() {
 		return 0
 	}
 
@@ -132,25 +145,31 @@ func (c *Controller) ReadBeforeEnd(a Attempt, now time.Time) time.Duration {
 		deadline = s.deadline
 	})
 
-	var wait time.Duration
-	for _, failure := range append([]*trainer.Failure{cause}, a.Decision.Suspects...) {
-		if r := c.request(a, failure); r != nil && r.result.Load() == nil {
-			wait = max(deadline.Sub(now), 0)
-		}
+	c.requestFirstPod(a)
+	needed := c.state.Get(a.Job).ofKind(savedlogs.FirstPod)
+	for _, failure := range append([]*trainer.Failure{findCause(a)}, a.Decision.Suspects...) {
+		needed = append(needed, c.request(a, failure))
 	}
 
-	return wait
+	if slices.ContainsFunc(needed, func(r *request) bool { return r != nil && r.result.Load() == nil }) {
+		return max(deadline.Sub(now), 0)
+	}
+
+	return 0
 }
 
-// Save saves the log of the root cause once it has been read, if the decision ends the attempt. The decision must be confirmed.
+// Save saves the logs of the root cause and of pod 0 once they have been read, if the decision ends the attempt. The decision
+// must be confirmed.
 func (c *Controller) Save(a Attempt) {
-	cause := c.findCause(a)
-	if cause == nil || !a.Decision.EndsWithFailure() {
+	if !c.wantsLog(a) || !a.Decision.EndsWithFailure() {
 		return
 	}
 
-	if r := c.request(a, cause); r != nil && !r.shouldSave.Swap(true) {
-		c.queue.Add(r.key)
+	firstPod := bestRead(c.state.Get(a.Job).ofKind(savedlogs.FirstPod))
+	for _, r := range []*request{c.request(a, findCause(a)), firstPod} {
+		if r != nil && !r.shouldSave.Swap(true) {
+			c.queue.Add(r.key)
+		}
 	}
 }
 
@@ -169,20 +188,25 @@ func (c *Controller) Errors(job *trainer.TrainJob) []*recovery.LogError {
 // Forget drops the state of a TrainJob.
 func (c *Controller) Forget(key cache.ObjectName) { c.state.Delete(key) }
 
-// findCause returns the failure of the current attempt that a log can explain, or nil.
-func (c *Controller) findCause(a Attempt) *trainer.Failure {
+// wantsLog reports whether logs are saved for the attempt, and it has had a failure or a disruption.
+func (c *Controller) wantsLog(a Attempt) bool {
 	cause := a.Decision.LastFailure
 	if !c.config.SaveLogs || cause == nil || !trainjob.IsSingleAttempt(a.JobSet) || trainjob.IsBeingDeleted(a.Job) {
-		return nil
+		return false
 	}
 
+	return cause.Category != trainer.CategoryUnschedulable && cause.Attempt == trainjob.JobSetAttempt(a.JobSet)
+}
+
+// findCause returns the failure that a log can explain, or nil. wantsLog must be true.
+func findCause(a Attempt) *trainer.Failure {
+	cause := a.Decision.LastFailure
+
 	switch {
-	case cause.Attempt != trainjob.JobSetAttempt(a.JobSet):
-		return nil
 	case cause.Reason == trainer.FailureDeleted:
 		// After an interrupted watch, the deletion that followed a crash can appear to have preceded it.
 		return firstError(a.Children.Pods)
-	case trainjob.IsDisruption(cause.Category), cause.Category == trainer.CategoryUnschedulable:
+	case trainjob.IsDisruption(cause.Category):
 		return nil
 	}
 
@@ -200,16 +224,29 @@ func firstError(pods []*podinfo.Pod) *trainer.Failure {
 	return nil
 }
 
-// request returns the request for the log of a failure, and enqueues it if it is new. It returns nil if none of the attempt's Jobs
-// can have created the pod, which may only mean that the Job is not cached yet.
+// request returns the request for the log of a failure, as add does. It returns nil if failure is nil.
 func (c *Controller) request(a Attempt, failure *trainer.Failure) *request {
-	src := findSource(a, failure)
-	key := cache.NewObjectName(a.Job.Namespace, fmt.Sprintf("%s/%s/%s/%d", a.Job.Name, src.pod, src.container, src.exitTime))
-	if r := c.state.Get(a.Job).find(key); r != nil {
-		return r
+	if failure == nil {
+		return nil
 	}
 
-	r := &request{key: key, source: src, cause: failure.DeepCopy(), owners: possibleOwners(src.pod, a.Children.Jobs)}
+	src := findSource(a, failure)
+	id := fmt.Sprintf("%s/%s/%d", src.pod, src.container, src.exitTime)
+
+	return c.add(a, id, &request{kind: savedlogs.Cause, source: src, cause: failure.DeepCopy()})
+}
+
+// add enqueues and returns r, or returns the TrainJob's earlier request with the same ID. It returns nil if none of the attempt's
+// Jobs can have created the pod, which may only mean that the Job is not cached yet.
+func (c *Controller) add(a Attempt, id string, r *request) *request {
+	key := cache.NewObjectName(a.Job.Namespace, a.Job.Name+"/"+id)
+	if earlier := c.state.Get(a.Job).find(key); earlier != nil {
+		return earlier
+	}
+
+	r.key = key
+	r.jobSet = a.JobSet.UID
+	r.owners = possibleOwners(r.source.pod, a.Children.Jobs)
 	if len(r.owners) == 0 {
 		return nil
 	}
@@ -230,6 +267,11 @@ func (s jobState) find(key cache.ObjectName) *request {
 	}
 
 	return nil
+}
+
+// ofKind returns the requests of a kind for the current attempt, oldest first.
+func (s jobState) ofKind(kind savedlogs.Kind) []*request {
+	return slices.DeleteFunc(slices.Clone(s.requests), func(r *request) bool { return r.kind != kind || r.jobSet != s.jobSet })
 }
 
 func (r *request) isUnsaved() bool { return r.shouldSave.Load() && !r.saved.Load() }

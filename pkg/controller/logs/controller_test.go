@@ -169,7 +169,9 @@ func (f *fixture) wait(d time.Duration) {
 	}
 }
 
-func (f *fixture) logs() savedlogs.Logs {
+func (f *fixture) logs() savedlogs.Logs { return f.saved()[savedlogs.Cause] }
+
+func (f *fixture) saved() savedlogs.Saved {
 	cm := ct.Live(f.Fixture, savedlogs.Encode(f.job, nil))
 	if cm == nil {
 		return nil
@@ -259,6 +261,78 @@ func TestSave(t *testing.T) {
 		f.wait(time.Second)
 		ct.Expect(t, "data", nil, ct.Live(f.Fixture, foreign).Data)
 		f.ExpectEvents("Warning LogNotSaved")
+	})
+}
+
+func TestFirstPod(t *testing.T) {
+	// evict returns an attempt in which pod 1 has been evicted, with pod 0 in the given state.
+	evict := func(f *fixture, opts ...builders.PodOption) Attempt {
+		first := f.fail(0, append(opts, func(pod *corev1.Pod) {
+			pod.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: "0"}
+		})...)
+		a := f.fail(1)
+		a.Children.Pods = append(a.Children.Pods, first.Children.Pods...)
+		a.Decision.LastFailure.Category = trainer.CategoryDisruption
+		return a
+	}
+	terminating := builders.MarkTerminating(builders.Time(30))
+
+	run(t, "keeps the last five attempts, including disruptions, next to the causes", func(t *testing.T, f *fixture) {
+		for ; f.attempt <= 6; f.attempt++ {
+			a := evict(f)
+			if f.attempt == 1 {
+				a.Decision.LastFailure.Category = trainer.CategoryError
+			}
+			f.end(a)
+			f.wait(time.Second)
+			f.job.Status.Restarts = f.attempt
+			f.Set(f.job)
+		}
+
+		ct.Expect(t, "causes", []int32{1}, f.logs().Attempts())
+		ct.Expect(t, "attempts", []int32{2, 3, 4, 5, 6}, f.saved()[savedlogs.FirstPod].Attempts())
+		ct.ExpectContains(t, f.saved()[savedlogs.FirstPod][6], "output of a-node-0-0")
+	})
+
+	run(t, "saves the latest read that succeeded before the pod was removed", func(t *testing.T, f *fixture) {
+		f.sync(evict(f))
+		f.earlierOutput = "saved a checkpoint\n"
+		f.sync(evict(f, terminating))
+
+		a := evict(f, terminating, builders.Phase(corev1.PodFailed))
+		f.DeleteLive(builders.Pod(a.JobSet, "a-node-0-0"))
+		ct.Expect(t, "delay", 0, f.end(a))
+		ct.ExpectContains(t, f.saved()[savedlogs.FirstPod][1], "saved a checkpoint")
+		f.ExpectEvents()
+	})
+
+	run(t, "reads a pod that survived an earlier failure again at the end", func(t *testing.T, f *fixture) {
+		for range 10 {
+			f.sync(evict(f))
+		}
+		f.earlierOutput = "a day later\n"
+		f.end(evict(f))
+
+		ct.Expect(t, "reads", 2, f.reads.Load())
+		ct.ExpectContains(t, f.saved()[savedlogs.FirstPod][1], "a day later")
+	})
+
+	run(t, "a slow kubelet delays the restart by two seconds", func(t *testing.T, f *fixture) {
+		f.readTime = 5 * time.Second
+		a := evict(f)
+		ct.Expect(t, "delay", maxDelay, f.end(a))
+		f.wait(maxDelay)
+		ct.Expect(t, "remaining delay", 0, f.end(a))
+
+		f.wait(f.readTime)
+		ct.ExpectContains(t, f.saved()[savedlogs.FirstPod][1], "output of a-node-0-0")
+	})
+
+	run(t, "does not read a private log", func(t *testing.T, f *fixture) {
+		f.end(evict(f, func(pod *corev1.Pod) {
+			pod.Spec.Containers[0].TerminationMessagePolicy = corev1.TerminationMessageReadFile
+		}))
+		ct.Expect(t, "reads", 0, f.reads.Load())
 	})
 }
 

@@ -90,7 +90,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	read := r.result.Load()
 	err := read.err
 	if read.text != "" {
-		err = c.writeLog(ctx, job, r.cause.Attempt, read.text)
+		err = c.writeLog(ctx, job, r.kind, r.cause.Attempt, read.text)
 		if canRetry && isTransient(err) {
 			return 0, fmt.Errorf("failed to save the log: %w", err)
 		}
@@ -103,7 +103,8 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 		klog.FromContext(ctx).V(2).Info("Saved the log", "attempt", r.cause.Attempt)
 	case !errors.Is(err, errPrivate):
 		klog.FromContext(ctx).V(2).Info("Cannot save the log", "attempt", r.cause.Attempt, "err", err)
-		c.config.Eventf(job, corev1.EventTypeWarning, controller.EventLogNotSaved, "Cannot save the log of attempt %d: %v", r.cause.Attempt, err)
+		c.config.Eventf(job, corev1.EventTypeWarning, controller.EventLogNotSaved,
+			"Cannot save the log of attempt %d from pod %s: %v", r.cause.Attempt, r.source.pod, err)
 	}
 
 	return 0, nil
@@ -129,6 +130,9 @@ func (c *Controller) read(ctx context.Context, r *request) *result {
 	tail, err := c.readLog(ctx, r)
 	if err != nil {
 		return &result{text: substituteForLog(r.cause, err), err: err}
+	}
+	if r.kind == savedlogs.FirstPod {
+		return &result{text: tail.Text}
 	}
 
 	return &result{text: tail.Text, logError: recovery.FindLogError(r.cause, tail.Text, tail.PrintTimes)}
@@ -188,7 +192,7 @@ func substituteForLog(cause *trainer.Failure, readErr error) string {
 }
 
 // writeLog adds a log to the TrainJob's ConfigMap. It never modifies a ConfigMap that the TrainJob does not control.
-func (c *Controller) writeLog(ctx context.Context, job *trainer.TrainJob, attempt int32, log string) error {
+func (c *Controller) writeLog(ctx context.Context, job *trainer.TrainJob, kind savedlogs.Kind, attempt int32, log string) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 
@@ -196,24 +200,24 @@ func (c *Controller) writeLog(ctx context.Context, job *trainer.TrainJob, attemp
 
 	current, err := configMaps.Get(ctx, savedlogs.Name(job.Name), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		_, err = configMaps.Create(ctx, savedlogs.Encode(job, savedlogs.Logs{attempt: log}), metav1.CreateOptions{})
+		_, err = configMaps.Create(ctx, savedlogs.Encode(job, savedlogs.Saved{kind: {attempt: log}}), metav1.CreateOptions{})
 		return err
 	}
 	if err != nil {
 		return err
 	}
 
-	logs, err := savedlogs.Decode(job, current)
+	saved, err := savedlogs.Decode(job, current)
 	if err != nil {
 		return err
 	}
 	// Only an edit by a user can add a future attempt, and it must not displace this one.
-	maps.DeleteFunc(logs, func(other int32, _ string) bool { return other > max(attempt, job.Status.Restarts+1) })
-	logs.Add(attempt, log)
+	maps.DeleteFunc(saved[kind], func(other int32, _ string) bool { return other > max(attempt, job.Status.Restarts+1) })
+	saved[kind].Add(attempt, log)
 
 	patch, err := json.Marshal([]map[string]any{
 		{"op": "add", "path": "/metadata/resourceVersion", "value": current.ResourceVersion}, // A precondition.
-		{"op": "add", "path": "/data", "value": savedlogs.Encode(job, logs).Data},
+		{"op": "add", "path": "/data", "value": savedlogs.Encode(job, saved).Data},
 	})
 	if err != nil {
 		return err

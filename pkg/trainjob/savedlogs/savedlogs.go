@@ -14,13 +14,27 @@ import (
 )
 
 const (
-	// MaxLogs is the number of logs that are kept for a TrainJob.
+	// MaxLogs is the number of logs of each kind that are kept for a TrainJob.
 	MaxLogs = 5
 	// MaxBytes is the maximum size of one log.
 	MaxBytes = 32 << 10
-
-	keyFormat = "attempt-%d.log"
 )
+
+// Kind specifies which container of an attempt a log is from.
+type Kind string
+
+const (
+	// Cause is the container that explains the failure.
+	Cause Kind = ""
+	// FirstPod is the training container of pod 0, which usually prints the losses and checkpoints.
+	FirstPod Kind = "-pod-0"
+)
+
+// keyFormat returns the format of the ConfigMap's keys, which takes the number of the attempt.
+func (k Kind) keyFormat() string { return "attempt-%d" + string(k) + ".log" }
+
+// Saved holds all saved logs of a TrainJob.
+type Saved map[Kind]Logs
 
 // ErrNotOwned means that another ConfigMap has the name.
 var ErrNotOwned = errors.New("does not belong to this TrainJob")
@@ -45,10 +59,12 @@ func (l Logs) Add(attempt int32, log string) {
 }
 
 // Encode returns the ConfigMap for a TrainJob's logs. It lacks trainer.LabelTrainJobName, so that no informer caches it.
-func Encode(job *trainer.TrainJob, logs Logs) *corev1.ConfigMap {
+func Encode(job *trainer.TrainJob, saved Saved) *corev1.ConfigMap {
 	data := map[string]string{}
-	for attempt, log := range logs {
-		data[fmt.Sprintf(keyFormat, attempt)] = log
+	for kind, logs := range saved {
+		for attempt, log := range logs {
+			data[fmt.Sprintf(kind.keyFormat(), attempt)] = log
+		}
 	}
 
 	return &corev1.ConfigMap{
@@ -62,18 +78,20 @@ func Encode(job *trainer.TrainJob, logs Logs) *corev1.ConfigMap {
 }
 
 // Decode returns the logs in a ConfigMap, which are untrusted. It returns ErrNotOwned unless the TrainJob controls the ConfigMap.
-func Decode(job *trainer.TrainJob, cm *corev1.ConfigMap) (Logs, error) {
+func Decode(job *trainer.TrainJob, cm *corev1.ConfigMap) (Saved, error) {
 	if trainjob.GetOwnership(job, cm) != trainjob.Owned {
 		return nil, fmt.Errorf("ConfigMap %q %w: delete it, or use another TrainJob name", cm.Name, ErrNotOwned)
 	}
 
-	logs := Logs{}
+	saved := Saved{Cause: {}, FirstPod: {}}
 	for key, log := range cm.Data {
-		var attempt int32
-		if _, err := fmt.Sscanf(key, keyFormat, &attempt); err == nil {
-			logs[attempt] = log
+		for kind, logs := range saved {
+			var attempt int32
+			if _, err := fmt.Sscanf(key, kind.keyFormat(), &attempt); err == nil {
+				logs[attempt] = log
+			}
 		}
 	}
 
-	return logs, nil
+	return saved, nil
 }
