@@ -70,7 +70,7 @@ func findBlocker(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Chil
 		return rejection, 0
 	}
 
-	waiting, requeueAfter := podBlocker(js, children, current, now)
+	waiting, requeueAfter := podBlocker(job, js, children, now)
 	blocker := cmp.Or(children.UnschedulableGang, waiting, rejection)
 
 	unschedulable := blocker != nil && blocker.Reason == corev1.PodReasonUnschedulable
@@ -214,7 +214,8 @@ func jobBlocker(children podinfo.Children, current *trainer.Blocker, lastCreated
 
 // podBlocker returns a blocker for a pod that is not ready. It prefers a pod with a problem to pods that are only slow. It also
 // returns the time until the result changes, or zero.
-func podBlocker(js *jobset.JobSet, children podinfo.Children, current *trainer.Blocker, now time.Time) (*trainer.Blocker, time.Duration) {
+func podBlocker(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, now time.Time) (*trainer.Blocker, time.Duration) {
+	current := job.Status.BlockedBy
 	var problems, starting []waitingPod
 	attempt := trainjob.JobSetAttempt(js)
 	for _, pod := range children.Pods {
@@ -236,7 +237,10 @@ func podBlocker(js *jobset.JobSet, children podinfo.Children, current *trainer.B
 	}
 
 	if len(problems) > 0 {
-		return selectPod(problems, current).blocker(js.Namespace, "is blocked"), 0
+		pod := selectPod(problems, current)
+		pod.lostNodes = lostNodesInRestart(job)
+
+		return pod.blocker(js.Namespace, "is blocked"), 0
 	}
 
 	return slowStartBlocker(js.Namespace, starting, current, now)
@@ -270,6 +274,8 @@ type waitingPod struct {
 	created time.Time
 	// fromEvent is true if an Event reports the problem, rather than the pod's status.
 	fromEvent bool
+	// lostNodes is true if the TrainJob had enough nodes until a restart freed them.
+	lostNodes bool
 	*podinfo.Waiting
 }
 

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
@@ -15,6 +16,18 @@ import (
 type hint struct {
 	cause *regexp.Regexp
 	text  string
+}
+
+var noCapacityRegexp = regexp.MustCompile(`Insufficient |Too many pods`)
+
+const lostNodesHint = "The TrainJob lost its nodes in a restart. Free up or add matching nodes. " +
+	"To keep other jobs from taking them, queue all jobs with Kueue."
+
+// lostNodesInRestart reports whether a TrainJob has trained before, and is restarting without a queue that holds its nodes.
+func lostNodesInRestart(job *trainer.TrainJob) bool {
+	hasTrained := slices.ContainsFunc(job.Status.Attempts, func(r trainer.AttemptRecord) bool { return r.ReadyTime != nil })
+
+	return hasTrained && trainjob.IsRestarting(&job.Status) && !trainjob.IsQueued(job)
 }
 
 // schedulingHints follows the order of the scheduler's filter plugins, in reverse. If nodes were rejected for
@@ -29,7 +42,7 @@ var schedulingHints = []hint{
 		text:  "Check the pod's PersistentVolumeClaims and their events.",
 	},
 	{
-		cause: regexp.MustCompile(`Insufficient |Too many pods`),
+		cause: noCapacityRegexp,
 		text:  "Free up or add matching nodes, or recreate the TrainJob with smaller requests.",
 	},
 	{
@@ -61,6 +74,8 @@ func (p waitingPod) hint(namespace string) string {
 		return "Check the controller that is responsible for removing the gate."
 	case p.Reason == trainer.ReasonWaitingForScheduler:
 		return "Check that the scheduler is running, and that the pod's ResourceClaims and PodGroup exist."
+	case p.Reason == corev1.PodReasonUnschedulable && p.lostNodes && noCapacityRegexp.MatchString(p.Message):
+		return lostNodesHint
 	case p.Reason == corev1.PodReasonUnschedulable, p.Reason == corev1.PodReasonSchedulerError:
 		return findHint(p.Message, schedulingHints)
 	case p.Reason == podinfo.ReasonInvalidImage:

@@ -1,10 +1,14 @@
 package kueue
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
@@ -13,8 +17,8 @@ func TestKueueGuide(t *testing.T) {
 	const namespace, job = "team-a", "queued"
 	shell := env.NewShell(t)
 	sections := harness.Guide(t, "admin/kueue.md")
-	if len(sections) != 2 {
-		t.Fatalf("got %d guide sections with commands, want 2", len(sections))
+	if len(sections) != 3 {
+		t.Fatalf("got %d guide sections with commands, want 3", len(sections))
 	}
 	var output string
 	for _, section := range sections {
@@ -34,4 +38,16 @@ func TestKueueGuide(t *testing.T) {
 	if len(used) != 1 || !used["reserved"] {
 		t.Errorf("got node selectors for pools %v, want only the reserved pool", used)
 	}
+
+	t.Log("The default queue holds a TrainJob without a label")
+	harness.Eventually(t, harness.Timeout, func() string { // Kueue's webhook reads the queue from its cache.
+		unlabeled := builders.TrainJob("unlabeled", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "plain"))
+		unlabeled.Namespace = namespace
+		options := metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
+		admitted, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), unlabeled, options)
+		if err != nil || admitted.Labels[trainer.LabelKueueQueueName] != "default" || !*admitted.Spec.Suspend {
+			return fmt.Sprintf("got %+v and error %v, want a suspended TrainJob in the default queue", admitted, err)
+		}
+		return ""
+	})
 }
