@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 	"github.com/trainjob/controller/test/util/nodes"
 )
@@ -115,6 +116,20 @@ func MountShared(spec *trainer.TrainingRuntimeSpec, dir string) {
 			}}
 		}
 	}
+}
+
+// AddInitializer makes the last replicated job of a runtime wait for a dataset initializer that runs a shell command.
+func AddInitializer(spec *trainer.TrainingRuntimeSpec, command string) {
+	const step = trainer.StepDatasetInitializer
+	initializer := builders.ReplicatedJob(step, step, step)
+	initializer.Template.Spec.BackoffLimit = new(int32(0))
+	container := &initializer.Template.Spec.Template.Spec.Containers[0]
+	container.Image = DebianImage
+	container.Command = []string{"sh", "-c", command}
+
+	jobs := spec.Template.Spec.ReplicatedJobs
+	jobs[len(jobs)-1].DependsOn = []jobset.DependsOn{{Name: step, Status: jobset.DependencyComplete}}
+	spec.Template.Spec.ReplicatedJobs = append([]jobset.ReplicatedJob{initializer}, jobs...)
 }
 
 func hostPath(name, path string) corev1.Volume {
