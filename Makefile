@@ -196,7 +196,7 @@ bench: ## Benchmark the controller and check its performance targets.
 	  $(if $(FLAGS),-flags '$(FLAGS)') $(BENCHFLAGS)
 
 .PHONY: bench-faults
-bench-faults: ## Measure the training time lost per fault with PyTorch on real nodes (15 minutes). Requires root on Linux.
+bench-faults: ## Measure the training time lost per fault with PyTorch on real nodes (20 minutes). Requires root on Linux.
 	@hack/cluster/check-prereqs.sh
 	@frameworks=$$(hack/cluster/frameworks.sh) && TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 \
 	  go run ./test/performance/timelost $(if $(RUNS),-runs $(RUNS)) $(BENCHFLAGS)

@@ -19,6 +19,8 @@ const (
 	// logAllowance is the time that every target allows for saving the log of the failed pod.
 	logAllowance = 2 * time.Second
 	nodeTarget   = 150 * time.Second
+	// initializerSeconds is how long the initializer takes, if a TrainJob has one.
+	initializerSeconds = 40
 )
 
 // These results stand for a TrainJob that did not train again. They sort after every measured time.
@@ -38,13 +40,27 @@ type fault struct {
 	// target is the most time that the bundled runtime may lose. If relative is true, it adds to the other runtime's time.
 	target   time.Duration
 	relative bool
+	// withoutInitializer is set if the TrainJob has an initializer. The target adds to the bundled runtime's time for that fault.
+	withoutInitializer *fault
 }
 
 var (
 	exception = &fault{name: "Exception", node: secondNode, target: 6 * time.Second, relative: true}
 	eviction  = &fault{name: "Eviction", node: secondNode, relative: true}
 	hang      = &fault{name: "Hang", node: secondNode, target: (progressDeadlineSeconds + 13) * time.Second}
+
+	exceptionWithInitializer = &fault{
+		name:               fmt.Sprintf("Exception, with a %d s initializer", initializerSeconds),
+		node:               secondNode,
+		target:             5 * time.Second,
+		withoutInitializer: exception,
+	}
 )
+
+// selected returns the faults that the -faults flag selects.
+func selected(faults ...*fault) []*fault {
+	return slices.DeleteFunc(slices.Clone(faults), func(f *fault) bool { return !faultsRegexp.MatchString(f.name) })
+}
 
 // nodeFaults each have their own node, so that the minutes of waiting for them overlap with all other measurements.
 var nodeFaults = []*fault{
@@ -73,13 +89,16 @@ func report(out io.Writer, trials []*trial) error {
 	fmt.Fprintf(out, "| Fault | %s | %s | Target |\n|---|---|---|---|\n", bundled, likeTrainer)
 
 	var missed []string
-	for _, f := range append([]*fault{exception, eviction, hang}, nodeFaults...) {
+	for _, f := range selected(append([]*fault{exception, exceptionWithInitializer, eviction, hang}, nodeFaults...)...) {
 		ours := resultsOf(trials, f, bundled)
 		theirs := resultsOf(trials, f, likeTrainer)
 
 		target := f.target + logAllowance
 		if f.relative {
 			target += min(theirs.median(), *limit)
+		}
+		if f.withoutInitializer != nil {
+			target = f.target + min(resultsOf(trials, f.withoutInitializer, bundled).median(), *limit)
 		}
 		outcome := "met"
 		if ours.median() > target {

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"regexp"
 	"slices"
 	"time"
 
@@ -34,13 +35,21 @@ const nodeFaultInterval = 35 * time.Second
 var (
 	runs  = flag.Int("runs", 1, "Number of exceptions and of evictions to measure for each runtime.")
 	limit = flag.Duration("limit", 10*time.Minute, "Maximum time to wait for training to continue after a fault.")
+
+	faultsRegexp = regexp.MustCompile("")
 )
 
 func main() {
+	flag.TextVar(faultsRegexp, "faults", faultsRegexp, "Regular expression that selects the rows to measure, such as Exception.")
 	flag.Parse()
+	if len(selected(exceptionWithInitializer)) > len(selected(exception)) {
+		log.Fatalf("-faults is %q: it must also select %q, on which a target depends", faultsRegexp, exception.name)
+	}
 	if *runs < 1 {
 		log.Fatalf("-runs is %d: set it to at least 1", *runs)
 	}
+
+	nodeFaults = selected(nodeFaults...)
 	nodes.Names = []string{firstNode, secondNode}
 	for _, f := range nodeFaults {
 		nodes.Names = append(nodes.Names, f.node)
@@ -93,6 +102,10 @@ func run(ctx context.Context, environment nodes.Environment) error {
 }
 
 func (b *benchmark) deployOnHealthyNodes(ctx context.Context) error {
+	if len(nodeFaults) == 0 {
+		return testbed.Deploy(ctx, b.env, testbed.DeployDir())
+	}
+
 	faultyNodes := fmt.Sprintf("--selector=%s notin (%s,%s)", corev1.LabelHostname, firstNode, secondNode)
 	// Each trial stands for one lost node. Kubernetes would take all of them together for an outage, and stop evicting pods.
 	if out, err := b.env.TryKubectl(ctx, "label", "nodes", faultyNodes, "node.kubernetes.io/exclude-disruption="); err != nil {
@@ -113,7 +126,7 @@ func (b *benchmark) deployOnHealthyNodes(ctx context.Context) error {
 
 // injectSlowFaults injects the faults that only a timeout detects. It returns once the bundled runtime has recovered.
 func (b *benchmark) injectSlowFaults(ctx context.Context) error {
-	for _, f := range slices.Concat(nodeFaults, []*fault{hang}) {
+	for _, f := range slices.Concat(nodeFaults, selected(hang)) {
 		for _, runtime := range runtimes {
 			if _, err := b.startTrial(ctx, f, runtime); err != nil {
 				return err
@@ -155,7 +168,7 @@ func (b *benchmark) touchAll(file string, f *fault) error {
 
 // injectQuickFaults measures one TrainJob at a time, because most of the time lost is CPU time for starting PyTorch.
 func (b *benchmark) injectQuickFaults(ctx context.Context) error {
-	for _, f := range slices.Repeat([]*fault{exception, eviction}, *runs) {
+	for _, f := range slices.Repeat(selected(exception, exceptionWithInitializer, eviction), *runs) {
 		for _, runtime := range runtimes {
 			t, err := b.startTrial(ctx, f, runtime)
 			if err != nil {

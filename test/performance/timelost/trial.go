@@ -166,6 +166,9 @@ func (t *trial) objects() (*trainer.TrainJob, *trainer.ClusterTrainingRuntime) {
 		pod.Tolerations = nil
 		pod.Containers[0].TerminationMessagePolicy = ""
 	}
+	if t.fault.withoutInitializer != nil {
+		testbed.AddInitializer(&spec, fmt.Sprint("sleep ", initializerSeconds))
+	}
 
 	return job, &trainer.ClusterTrainingRuntime{ObjectMeta: metav1.ObjectMeta{Name: t.namespace}, Spec: spec}
 }
