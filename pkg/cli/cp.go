@@ -159,15 +159,12 @@ func (o *copyOptions) copyFromPod(ctx context.Context, c *cluster, pod *corev1.P
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	stdin, stdinWriter := io.Pipe()
-	defer stdinWriter.Close()
-
 	stdout, stdoutWriter := io.Pipe()
 	defer stdout.Close()
 
 	execResult := make(chan error, 1)
 	go func() {
-		execResult <- c.stream(ctx, pod.Name, transfer.Command(dir, o.source), stdin, stdoutWriter)
+		execResult <- c.stream(ctx, pod.Name, transfer.Command(dir, o.source), transfer.Heartbeat(ctx.Done()), stdoutWriter)
 		stdoutWriter.Close()
 	}()
 

@@ -15,14 +15,31 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 )
 
 //go:embed send.py
 var sendScript string
 
-// Command returns the command that sends source, which is relative to dir. It exits when its standard input is closed.
+// Command returns the command that sends source, which is relative to dir. Its standard input must be a Heartbeat.
 func Command(dir, source string) []string {
 	return []string{"python3", "-I", "-S", "-c", sendScript, dir, source} // -I keeps the user's modules out of the script.
+}
+
+// heartbeatInterval is well below the timeout in send.py.
+const heartbeatInterval = 5 * time.Second
+
+// Heartbeat is a stream that keeps the process of Command alive, until the channel or the connection is closed.
+type Heartbeat <-chan struct{}
+
+// Read waits for the next heartbeat, and returns it as one byte.
+func (h Heartbeat) Read(p []byte) (int, error) {
+	select {
+	case <-h:
+		return 0, io.EOF
+	case <-time.After(heartbeatInterval):
+		return copy(p, "."), nil
+	}
 }
 
 // ErrIncomplete indicates that the stream ended early or was corrupted.

@@ -1,19 +1,23 @@
 # Run by kubectl trainjob cp: writes a file or a directory to standard output as a tar archive.
 import hashlib
 import os
-import signal
+import select
 import stat
 import sys
 import tarfile
+import threading
 
 CHUNK_BYTES = 1 << 20
-TIMEOUT_SECONDS = 600
+TIMEOUT_SECONDS = 60
+
+write = sys.stdout.buffer.write
 
 
-def write(data):
-    signal.alarm(TIMEOUT_SECONDS)  # Ends the process if the client has disappeared without closing its connection.
-    sys.stdout.buffer.write(data)
-    signal.alarm(0)
+def exit_with_client():
+    """Ends the process when the client's heartbeats stop. A container runtime then neither reads nor closes standard output."""
+    while select.select([0], [], [], TIMEOUT_SECONDS)[0] and os.read(0, 1024):
+        pass
+    os._exit(0)
 
 
 def send_message(kind, value):
@@ -124,8 +128,7 @@ def send(directory, source):
     send_message("end", "true")
 
 
+watcher = threading.Thread(target=exit_with_client, daemon=True)
+watcher.start()
 send(*sys.argv[1:])
-
-# A container runtime can drop the output that is in transit when a process exits. The client closes standard input.
-signal.alarm(TIMEOUT_SECONDS)
-sys.stdin.read()
+watcher.join()  # A container runtime can drop the output that is in transit when a process exits.

@@ -34,6 +34,13 @@ func shell(t *testing.T, dir, script string) string {
 // send returns the output of the real script.
 func send(t *testing.T, dir, source string) io.Reader {
 	t.Helper()
+	_, stdout := start(t, dir, source, t.Context().Done())
+
+	return stdout
+}
+
+func start(t *testing.T, dir, source string, stdin Heartbeat) (*exec.Cmd, io.Reader) {
+	t.Helper()
 
 	command := Command(dir, source)
 	if _, err := exec.LookPath(command[0]); err != nil {
@@ -42,6 +49,7 @@ func send(t *testing.T, dir, source string) io.Reader {
 
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	cmd.Dir = dir
+	cmd.Stdin = stdin
 	cmd.Stderr = t.Output()
 
 	stdout, err := cmd.StdoutPipe()
@@ -53,7 +61,7 @@ func send(t *testing.T, dir, source string) io.Reader {
 	}
 	t.Cleanup(func() { cmd.Wait() })
 
-	return stdout
+	return cmd, stdout
 }
 
 // receive returns the warnings. onProgress can be nil.
@@ -109,13 +117,15 @@ func TestCopy(t *testing.T) {
 func TestDamagedStream(t *testing.T) {
 	remote := t.TempDir()
 	shell(t, remote, "seq 500 > a; seq 500 > b")
-	stream, err := io.ReadAll(send(t, remote, "."))
-	if err != nil {
+
+	var recorded bytes.Buffer
+	if _, err := receive(io.TeeReader(send(t, remote, "."), &recorded), ".", t.TempDir(), nil); err != nil {
 		t.Fatal(err)
 	}
 
+	stream := recorded.Bytes()
 	streams := [][]byte{bytes.Replace(stream, []byte("\n250\n"), []byte("\n052\n"), 1)}
-	for end := 0; end <= len(stream)-512; end += 256 {
+	for end := 0; end < len(stream); end += 256 {
 		streams = append(streams, stream[:end])
 	}
 
@@ -162,6 +172,23 @@ func TestChangingFile(t *testing.T) {
 		if files != want.files || !strings.Contains(warnings, want.warning) || (err != nil) != (files == "b") {
 			t.Errorf("%s: got files %q, warnings %q and error %v, want %+v", change, files, warnings, err, want)
 		}
+	}
+}
+
+func TestSenderExitsWithClient(t *testing.T) {
+	remote := t.TempDir()
+	shell(t, remote, "head -c 4000000 /dev/zero > a")
+
+	disconnected := make(chan struct{})
+	cmd, stdout := start(t, remote, "a", disconnected)
+	if _, err := stdout.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+
+	// Nothing reads the rest of the output.
+	close(disconnected)
+	if err := cmd.Wait(); err != nil {
+		t.Error(err)
 	}
 }
 
