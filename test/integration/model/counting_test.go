@@ -166,8 +166,10 @@ func TestAmbiguousAttemptIsNotCounted(t *testing.T) {
 	})
 }
 
+// JobSet recreates the Job. If it does so before the pod is deleted, the controller sees a deleted pod and restarts.
 func TestJobIsDeleted(t *testing.T) {
-	runScript(t, plainJob, restartedOnce, func(s *script) {
+	runScript(t, plainJob, running, func(s *script) {
+		s.extraRestarts = 1
 		s.startTrainJob(1)
 		pod := s.pod(0)
 		pod.recordFault(podDeleted, time.Now())
@@ -251,7 +253,8 @@ func TestFailingProgramIsStopped(t *testing.T) {
 			for range 3 {
 				time.Sleep(longRun)
 				hung := s.pod(0)
-				s.inject(hung, podUnready)
+				hung.recordFault(podUnready, time.Now())
+				hung.updateStatus(func(pod *corev1.Pod) { setReadiness(pod, corev1.ConditionFalse, "ContainersNotReady") })
 				s.awaitNextAttempt(hung)
 			}
 		})

@@ -31,6 +31,8 @@ type script struct {
 	deadlineSeconds *int64
 	// backoffLimit is the backoffLimit of that TrainJob, if the controller restarts it.
 	backoffLimit int32
+	// extraRestarts is how many more restarts than wanted the latencies may cause.
+	extraRestarts int32
 	// crashController stops the current controller process.
 	crashController func()
 }
@@ -58,7 +60,11 @@ func runScript(t *testing.T, settings settings, want result, events func(*script
 			events(s)
 			s.checkSteadyState()
 
-			if got := s.result(); got != want {
+			got := s.result()
+			if extra := got.restarts - want.restarts; extra > 0 && extra <= s.extraRestarts {
+				got.restarts = want.restarts
+			}
+			if got != want {
 				t.Errorf("Got %+v, want %+v", got, want)
 			}
 		})
