@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +18,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
@@ -150,6 +152,29 @@ func errorToReport(o *observation, action action, actionErr error) (reasonErr *t
 	}
 
 	return controller.CreationFailed(err), false
+}
+
+// checkJobsSuspended returns the error to report if the JobSet controller does not suspend a Job, or else the delay after which to
+// check again. That controller reports the cause only in its log.
+func checkJobsSuspended(o *observation) (*trainjob.ReasonError, time.Duration) {
+	isSuspended := o.job.Status.State == trainer.TrainJobSuspended && trainjob.IsSuspended(o.job)
+	if !isSuspended || o.jobSet == nil || !trainjob.JobSetSuspended(o.jobSet) {
+		return nil, 0
+	}
+	i := slices.IndexFunc(o.children.Jobs, func(job *podinfo.Job) bool {
+		return !job.Suspended && !job.Failed && !job.SuccessCriteriaMet && job.DeletionTimestamp.IsZero()
+	})
+	if i < 0 {
+		return nil, 0
+	}
+	if wait := retryableErrorGracePeriod - trainjob.TimeInState(o.job, o.now); wait > 0 {
+		return nil, wait
+	}
+
+	message := fmt.Sprintf("The pods could not be stopped: the JobSet controller has not suspended Job %q. "+
+		"Check that the JobSet controller is running, and read its log.", o.children.Jobs[i].Name)
+
+	return &trainjob.ReasonError{Reason: trainer.ReasonSuspensionFailed, Message: message}, 0
 }
 
 // observeSpec returns the inputs of the status that follow from the spec and the snapshot. reasonErr may be nil.

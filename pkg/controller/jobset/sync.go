@@ -120,11 +120,12 @@ func (c *Controller) syncUnfinished(ctx context.Context, o *observation) (time.D
 		return actionDelay, actionErr // There is nothing to report until the error's grace period expires.
 	}
 
-	statusDelay, statusErr := c.updateStatus(ctx, o, reasonErr)
+	suspensionErr, suspensionDelay := checkJobsSuspended(o)
+	statusDelay, statusErr := c.updateStatus(ctx, o, cmp.Or(reasonErr, suspensionErr))
 	c.warnIgnoredChanges(o)
 	supportErr := c.syncSupportingObjects(ctx, o)
 
-	return controller.MinDelay(actionDelay, statusDelay), cmp.Or(statusErr, actionErr, supportErr)
+	return controller.MinDelay(actionDelay, suspensionDelay, statusDelay), cmp.Or(statusErr, actionErr, supportErr)
 }
 
 // isBeingDeleted reports whether the TrainJob or its namespace is being deleted. Nothing is created for such a TrainJob.

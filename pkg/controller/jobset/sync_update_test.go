@@ -53,6 +53,21 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		f.expectState("Suspended/SuspensionFailed", "could not be stopped")
 	})
 
+	runWithFixture(t, "reports a Job that the JobSet controller does not suspend", func(t *testing.T, f *fixture) {
+		f.setupSuspended(builders.TorchSpec())
+		child := builders.Job(f.jobSet(), "node")
+		child.Spec.Suspend = new(false)
+		f.Set(child)
+		f.Step(retryableErrorGracePeriod)
+		f.sync(writeStatus)
+		f.expectState("Suspended/SuspensionFailed", "has not suspended Job")
+
+		child.Spec.Suspend = new(true)
+		f.Set(child)
+		f.sync(writeStatus)
+		f.expectState("Suspended/Suspended")
+	})
+
 	runWithFixture(t, "does not revert an eviction when the cache is stale", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		f.editJob(builders.Suspend(false))
