@@ -80,9 +80,12 @@ func TestStall(t *testing.T) {
 		"the worker hook reports a hang": {
 			now: 999, opts: with(hangReport(990)), stall: "NoProgress since 100", requeue: 171, message: "Training is stalled: rank 3 has not joined",
 		},
-		"the report of a hang expires":            {now: 1170, opts: with(hangReport(990))},
-		"it does not postpone the deadline":       {now: 185, opts: with(silent, hangReport(180)), stall: "NoProgress since 100", want: hung},
-		"it does not outlast the pods' readiness": {now: 999, opts: with(pendingSince(999), hangReport(990)), requeue: 171},
+		"the report of a hang expires":      {now: 1170, opts: with(hangReport(990))},
+		"it does not postpone the deadline": {now: 185, opts: with(silent, hangReport(180)), stall: "NoProgress since 100", want: hung},
+		"it outlasts the pods' readiness":   {now: 999, opts: with(pendingSince(999), hangReport(990)), stall: "NoProgress since 100", requeue: 171},
+		"it does not hide a later failure": {
+			now: 999, opts: with(pod("p1", exited(1, 995)), recorded(995), pendingSince(999), hangReport(990)), want: "None Error/Error p1", requeue: 30,
+		},
 
 		"the pods are still starting":                    {now: 9999, opts: with(neverReady, unready)},
 		"the pods are ready again":                       {now: 9999, opts: with(pending)},
