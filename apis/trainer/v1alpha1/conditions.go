@@ -64,7 +64,7 @@ const (
 	ReasonInitContainerRunning = "InitContainerRunning"
 	// ReasonInitContainerFailed means that an init container exited with a nonzero code.
 	ReasonInitContainerFailed = "InitContainerFailed"
-	// ReasonContainerNotReady means that a container is running, but has not passed its probes.
+	// ReasonContainerNotReady means that a container has not passed its probes, or has failed while training continues.
 	ReasonContainerNotReady = "ContainerNotReady"
 	// ReasonNodeUnreachable means that the Kubernetes node of a pod has stopped responding.
 	ReasonNodeUnreachable = "NodeUnreachable"

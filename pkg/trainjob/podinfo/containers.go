@@ -82,6 +82,21 @@ func findLingeringContainer(pod *corev1.Pod) *Lingering {
 	return nil
 }
 
+// findFailedHelper returns the name of a container that has failed for good while the main container is running, or "".
+func findFailedHelper(pod *corev1.Pod) string {
+	if pod.Status.Phase != corev1.PodRunning || pod.Spec.RestartPolicy != corev1.RestartPolicyNever || mainContainerExit(pod) != nil {
+		return ""
+	}
+
+	for _, s := range pod.Status.ContainerStatuses {
+		if s.State.Terminated != nil && s.State.Terminated.ExitCode != 0 {
+			return intern(s.Name)
+		}
+	}
+
+	return ""
+}
+
 // findExit returns the first container that failed or, if none did, the main container if it has exited. It returns nil
 // otherwise. Sidecars are ignored, because the kubelet kills them when the pod finishes.
 func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTerminated) {

@@ -89,6 +89,11 @@ func TestGetWaitingState(t *testing.T) {
 		"creating":     {waiting(`reason: ContainerCreating`), "ContainerCreating | the kubelet is setting up the pod's volumes and pulling its images | ."},
 		"initializing": {waiting(`reason: PodInitializing`), "ContainerCreating"},
 		"no reason":    {waiting(``), "ContainerCreating"},
+		"sidecar not ready": {
+			scheduled(`phase: Running, initContainerStatuses: [{name: proxy, state: {running: {}}}],
+				containerStatuses: [{name: node, ready: true, state: {running: {}}}]`),
+			"ContainerNotReady | container \"proxy\" is running but not ready | .",
+		},
 		"not ready": {
 			scheduled(`phase: Running, initContainerStatuses: [{name: fetch, state: {terminated: {exitCode: 0}}}],
 				containerStatuses: [{name: node, state: {running: {}}}]`),

@@ -163,6 +163,13 @@ func TestEnding(t *testing.T) {
 			opts: with(pod("p1", secondContainer, exited(1, 100), func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyOnFailure })),
 			want: "None Error/Error p1",
 		},
+		"another container fails while training continues": {
+			now: 190,
+			opts: with(pod("p1", secondContainer, notReady, func(pod *corev1.Pod) {
+				pod.Status.ContainerStatuses[1].State.Terminated = &corev1.ContainerStateTerminated{ExitCode: 1, FinishedAt: timeAt(100)}
+			})),
+			want: "None Error/Error p1", warning: `Container "logger" of pod "p1"`,
+		},
 		"another container hides success": {
 			now:  9999,
 			opts: with(progressDeadline, lastReport(90), pod("p0", secondContainer, exited(0, 100)), pod("p1", secondContainer, exited(0, 100))),
