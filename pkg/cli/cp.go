@@ -96,6 +96,10 @@ func (o *copyOptions) run(ctx context.Context, source, dest string) error {
 		return err
 	}
 
+	if err := c.checkExecPermission(ctx); err != nil {
+		return err
+	}
+
 	if o.name == "" {
 		return o.copyFromStorage(ctx, c, nil)
 	}
@@ -177,9 +181,6 @@ func (o *copyOptions) copyFromPod(ctx context.Context, c *cluster, pod *corev1.P
 
 	select {
 	case execErr := <-execResult: // It explains why the stream has ended.
-		if apierrors.IsForbidden(execErr) {
-			return execErr
-		}
 		if execErr != nil {
 			return fmt.Errorf("%w (pod %s: %v)", err, pod.Name, execErr)
 		}

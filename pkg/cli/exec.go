@@ -7,7 +7,9 @@ import (
 	"io"
 	"net/http"
 
+	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/tools/remotecommand"
 	"k8s.io/klog/v2"
@@ -77,6 +79,19 @@ func (c *cluster) stream(ctx context.Context, pod string, command []string, stdi
 	}
 
 	return err
+}
+
+// checkExecPermission returns an error if the user may not run commands in pods. The executor reports a denial only as text.
+func (c *cluster) checkExecPermission(ctx context.Context) error {
+	attributes := &authorizationv1.ResourceAttributes{Namespace: c.namespace, Verb: "create", Resource: "pods", Subresource: "exec"}
+	review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: attributes}}
+
+	review, err := c.core.AuthorizationV1().SelfSubjectAccessReviews().Create(ctx, review, metav1.CreateOptions{})
+	if err != nil || review.Status.Allowed {
+		return ignoreForbidden(err)
+	}
+
+	return fmt.Errorf(`you cannot create resource "pods/exec" in namespace %q: ask your cluster administrator for this permission`, c.namespace)
 }
 
 // truncatingBuffer discards everything after the first limit bytes.

@@ -227,9 +227,14 @@ func TestPluginCopyInvalidInput(t *testing.T) {
 		return ""
 	})
 
+	asViewer := "--as=viewer --kubeconfig=" + env.Cluster.Kubeconfig() + " --workdir=unbound:a out"
+	copyTo(asViewer).ExpectExit(1, `cannot create resource "pods/exec"`)
+
+	env.Kubectl(t, "-n", p.Namespace, "create", "role", "exec", "--verb=create", "--resource=pods/exec")
+	env.Kubectl(t, "-n", p.Namespace, "create", "rolebinding", "exec", "--role=exec", "--user=viewer")
 	env.Kubectl(t, "-n", p.Namespace, "create", "rolebinding", "viewer", "--clusterrole=view", "--user=viewer")
 	harness.Eventually(t, harness.Timeout, func() string { // The binding takes effect asynchronously.
-		output := copyTo("--as=viewer --kubeconfig=" + env.Cluster.Kubeconfig() + " --workdir=unbound:a out").ExpectExit(1).Output()
+		output := copyTo(asViewer).ExpectExit(1).Output()
 		if !strings.Contains(output, `cannot create resource "pods"`) || strings.Contains(output, "Warning") {
 			return "expected only the missing permission, got " + output
 		}
