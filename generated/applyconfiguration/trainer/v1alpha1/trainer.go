@@ -11,6 +11,8 @@ import (
 // TrainerApplyConfiguration represents a declarative configuration of the Trainer type for use
 // with apply.
 //
+// The rule for numProcPerNode allows its removal, which is the only way to repair a stored value that is not an integer,
+// such as Kubeflow Trainer v2.1's "auto". A rule that reads such a value rejects every update, even of a finalizer.
 // Trainer configures the `node` container of the trainer job.
 //
 // It is immutable. The CRD treats empty and absent values as equal, because Go clients drop empty
