@@ -85,6 +85,17 @@ def walk(path, name, info, on_error):
             on_error(error)
 
 
+def read_link(path, source):
+    """Returns the target of a link. An absolute target within source becomes relative, so that it works in the copy."""
+    link = os.readlink(path)
+    if not os.path.isabs(link):
+        return link
+    top, target = os.path.realpath(source), os.path.realpath(link)
+    if os.path.commonpath([top, target]) != top:
+        return link
+    return os.path.relpath(target, os.path.realpath(os.path.dirname(path)))
+
+
 def report(error):
     if not isinstance(error, FileNotFoundError):  # A running program deletes its old checkpoints.
         send_message("failed", describe(error))
@@ -117,7 +128,7 @@ def send(directory, source):
             if stat.S_ISDIR(info.st_mode):
                 send_header(name, tarfile.DIRTYPE)
             elif stat.S_ISLNK(info.st_mode):
-                send_header(name, tarfile.SYMTYPE, linkname=os.readlink(path))
+                send_header(name, tarfile.SYMTYPE, linkname=read_link(path, source))
             elif stat.S_ISREG(info.st_mode):
                 with open(path, "rb", buffering=0) as file:
                     send_file(file, name)

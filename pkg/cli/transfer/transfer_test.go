@@ -82,8 +82,8 @@ func receive(stream io.Reader, source, dest string, onProgress func(Progress)) (
 
 func TestCopy(t *testing.T) {
 	remote := t.TempDir()
-	shell(t, remote, `mkdir -p out/a/empty .trainjob; echo 1 > out/a/x; echo 2 > out/b; chmod 700 out/b; ln -s a/x out/last; ln -s /etc out/etc
-		mkfifo out/pipe; echo 'raise Exception' > tarfile.py`)
+	shell(t, remote, `mkdir -p out/a/empty .trainjob; echo 1 > out/a/x; echo 2 > out/b; chmod 700 out/b; ln -s /etc out/etc
+		ln -s "$PWD/out/a/x" out/last; mkfifo out/pipe; echo 'raise Exception' > tarfile.py`)
 
 	for _, tc := range []struct{ source, dest, check, want, err string }{
 		{source: "out/b", dest: ".", check: "cat b; test -x b", want: "2"},
