@@ -146,6 +146,16 @@ func TestCredentials(t *testing.T) {
 			want:     ".config/app .hydra/a/b ca.pem",
 			withheld: ".config/other/ .hydra/.token .hydra/tls.key",
 		},
+		"a wildcard includes directories": {
+			script:   `git init -q; printf 'data/**\n!*/' > .trainjobignore; ` + planted,
+			want:     "train.py",
+			withheld: ".aws/ .git/ .kube/ .netrc .ssh/ deploy.pem",
+		},
+		"a wildcard includes files": {
+			script:   `printf '/*\n!src/\n!src/**\n!.hydra/\n!.hydra/*' > .trainjobignore; files b src/a src/.env src/id_rsa src/.aws/a .hydra/a`,
+			want:     ".hydra/a src/a",
+			withheld: "src/.aws/ src/.env src/id_rsa",
+		},
 		"what is ignored anyway is not named": {script: `printf '.cache\n*.pem' > .gitignore; files .cache/a a.pem .venv/pyvenv.cfg .DS_Store`},
 	} {
 		t.Run(name, func(t *testing.T) {

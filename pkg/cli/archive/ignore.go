@@ -55,6 +55,18 @@ func loadOverrides(root string) (*overrides, error) {
 	return o, nil
 }
 
+// wildcardPart returns the end of a path that a matching pattern does not spell out, or "" if the pattern has the path's base name.
+func wildcardPart(pattern, name string) string {
+	const wildcards = "*?["
+	pattern = strings.Trim(strings.TrimPrefix(strings.TrimSpace(pattern), "!"), "/")
+	if !strings.ContainsAny(path.Base(pattern), wildcards) {
+		return ""
+	}
+	literalDir, _ := path.Split(pattern[:strings.IndexAny(pattern, wildcards)])
+
+	return strings.TrimPrefix(name, literalDir)
+}
+
 func insertWithParents(paths sets.Set[string], name string) {
 	for name != "." && name != "" && !paths.Has(name) {
 		paths.Insert(name)

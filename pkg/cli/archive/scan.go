@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 const (
@@ -52,7 +53,7 @@ type scope struct {
 	hidden bool
 }
 
-// Scan selects the files in dir that neither git nor IgnoreFile ignores. Unless IgnoreFile includes them, it also omits
+// Scan selects the files in dir that neither git nor IgnoreFile ignores. Unless IgnoreFile names them, it also omits
 // private keys, and hidden paths that git does not track. It returns a *TooLargeError if the files exceed MaxBytes or MaxEntries.
 func Scan(ctx context.Context, dir string) (*Directory, error) {
 	root, err := filepath.Abs(dir)
@@ -142,20 +143,19 @@ func (d *Directory) add(ctx context.Context, file string, child fs.DirEntry, s s
 
 	match := d.overrides.matcher.MatchDetail(pattern)
 	s.hidden = s.hidden || isHidden(file)
+	if match.Negate && !strings.Contains("/"+wildcardPart(match.Pattern, name), "/.") {
+		s.hidden = false
+	}
 
 	// The rules are in order of precedence.
 	switch {
 	case match.Ignored:
 		return nil
-	case match.Negate:
-		s.hidden = false
-		if child.IsDir() {
-			s.repository.unignore(file)
-		}
+	case match.Negate && wildcardPart(match.Pattern, name) == "": // A wildcard such as !*/ must not include credentials.
 	case child.IsDir() && isEnvironment(file):
 		return nil
 	case child.IsDir() && d.overrides.parents.Has(name):
-	case s.repository.ignores(file, child.Type()):
+	case !match.Negate && s.repository.ignores(file, child.Type()):
 		return nil
 	case s.hidden && !s.repository.tracks(file), child.Type().IsRegular() && holdsCredentials(file):
 		if base := child.Name(); base != IgnoreFile && base != ".gitignore" { // No program misses these.
@@ -163,6 +163,10 @@ func (d *Directory) add(ctx context.Context, file string, child fs.DirEntry, s s
 		}
 
 		return nil
+	}
+
+	if match.Negate && child.IsDir() {
+		s.repository.unignore(file)
 	}
 
 	info, err := child.Info()
