@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -131,6 +132,16 @@ func (t jobStats) add(d time.Duration) jobStats {
 	return jobStats{count: t.count + 1, longest: max(t.longest, d)}
 }
 
+// stateLabel returns one of states. TrainJobs that finished under the Kubeflow Trainer controller have a terminal condition but
+// no status.state.
+func stateLabel(job *trainer.TrainJob) trainer.TrainJobState {
+	if state := cmp.Or(job.Status.State, trainjob.TerminalState(job)); slices.Contains(states, state) {
+		return state
+	}
+
+	return stateUnknown
+}
+
 // CollectWithStability implements metrics.StableCollector.
 func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 	gauge := func(desc *metrics.Desc, value float64, labels ...string) {
@@ -157,15 +168,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 			continue
 		}
 
-		// TrainJobs that finished under the Kubeflow Trainer controller have a terminal condition but no status.state.
-		state := job.Status.State
-		if state == "" {
-			state = trainjob.TerminalState(job)
-		}
-		if !slices.Contains(states, state) {
-			state = stateUnknown
-		}
-
+		state := stateLabel(job)
 		runtime := c.runtimeLabels(job, allowedNames)
 		if totals[runtime] == nil {
 			totals[runtime] = map[trainer.TrainJobState]int{}

@@ -77,6 +77,21 @@ func actionReason(o *observation, action action) string {
 	return "Starting"
 }
 
+// confirmCreate uses live reads to verify that the TrainJob has not been suspended or deleted, and that its previous attempt has
+// stopped. A new TrainJob needs neither.
+func (c *Controller) confirmCreate(ctx context.Context, o *observation) error {
+	if o.job.Status.StartTime != nil || o.job.Generation > 1 || o.state.jobSet.Existed {
+		if err := c.ConfirmTrainJob(ctx, o.job); err != nil {
+			return err
+		}
+	}
+	if trainjob.NextAttemptTime(&o.job.Status) == nil {
+		return nil
+	}
+
+	return c.confirmPreviousAttemptStopped(ctx, o)
+}
+
 // createJobSet creates the supporting objects and the JobSet, and adds the JobSet to the observation.
 func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	job := o.job
@@ -88,17 +103,8 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 		return c.resolveClaimTemplateGPUs(ctx, o, objects)
 	}
 
-	// Unless the TrainJob is new, use a live read to verify that it has not been suspended or deleted.
-	if job.Status.StartTime != nil || job.Generation > 1 || o.state.jobSet.Existed {
-		if err := c.ConfirmTrainJob(ctx, job); err != nil {
-			return err
-		}
-	}
-
-	if trainjob.NextAttemptTime(&job.Status) != nil {
-		if err := c.confirmPreviousAttemptStopped(ctx, o); err != nil {
-			return err
-		}
+	if err := c.confirmCreate(ctx, o); err != nil {
+		return err
 	}
 
 	digest, err := c.ensureVolumeClaims(ctx, o, objects.VolumeClaims)

@@ -42,7 +42,9 @@ func TestNextRecovery(t *testing.T) {
 		stalled      = trainer.TrainJobStatus{State: trainer.TrainJobPending, Training: firstStalled}
 		stopped      = trainer.TrainJobStatus{State: trainer.TrainJobPending, Training: firstStalled, LastFailure: hang}
 		warning      = recovery.Decision{Warning: &trainer.Blocker{Reason: "SidecarRunning", Message: "Beware."}}
-		restart      = recovery.Decision{Action: recovery.ActionRestart, LastFailure: crash, Recovery: &trainer.RecoveryStatus{CountedFailures: 1, NextAttemptTime: timeAt(900)}}
+		restart      = recovery.Decision{
+			Action: recovery.ActionRestart, LastFailure: crash, Recovery: &trainer.RecoveryStatus{CountedFailures: 1, NextAttemptTime: timeAt(900)},
+		}
 	)
 	const pending, running = "Pending/WaitingForPods", "Running/PodsReady"
 	for name, tc := range map[string]struct {

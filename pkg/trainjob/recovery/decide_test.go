@@ -471,7 +471,8 @@ func TestPolicy(t *testing.T) {
 			now: 9, opts: failure(history(trainer.RecoveryStatus{ExcusedAttempts: 15}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1",
 		},
 		"the seventeenth node fault": {
-			now: 9, opts: failure(history(trainer.RecoveryStatus{ExcusedAttempts: 16}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1 counted",
+			now: 9, opts: failure(history(trainer.RecoveryStatus{ExcusedAttempts: 16}), pod("p1", rejected)),
+			want: "Restart NodeFault/UnexpectedAdmissionError p1 counted",
 		},
 
 		"preflight reschedules once": {

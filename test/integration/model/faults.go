@@ -53,8 +53,6 @@ func (f *podFault) is(kinds ...string) bool { return slices.Contains(kinds, f.ki
 
 func (f *podFault) isDisruption() bool { return f.is(disruptions...) }
 
-func (f *podFault) isNodeDown() bool { return f.is(nodeShutDown, nodeLost) }
-
 func (f *podFault) isCodeError() bool { return f.is(crashes...) || f.is(hangs...) }
 
 // stopsPod reports whether the fault ends a pod that should be running.
