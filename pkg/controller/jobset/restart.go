@@ -63,7 +63,12 @@ func needsConfirmation(o *observation, next *trainer.TrainJobStatus, observed jo
 		return observed.Decision.IsDoomedByDeletion()
 	}
 
-	hasFailure := trainjob.CurrentFailure(next, observed.JobSet) != nil
+	// A completed JobSet is cached without its spec, which is needed to tell whether a failure has doomed the attempt.
+	podHasFailure := slices.ContainsFunc(slices.Concat(o.children.Pods, o.children.FailedPods), func(pod *podinfo.Pod) bool {
+		return pod.Failure != nil && pod.JobSetUID == observed.JobSet.UID
+	})
+	hasFailure := podHasFailure || trainjob.CurrentFailure(next, observed.JobSet) != nil
+
 	return hasFailure || jobstatus.PodCacheIsStale(o.job, next, observed) || !hasSeenEverySuccess(observed, o.children.Jobs)
 }
 
