@@ -45,7 +45,7 @@ func TestWiring(t *testing.T) {
 		"--watch-namespace=team", "--external-runtime-kinds=Slurm.example.com", "--active-deadline-from=resume", "--save-logs=false",
 		"--webhook-cert-dir=/certs", "--webhook-namespace=system", "--webhook-extra-sans=webhook.example.com",
 		"--progress-server", "--progress-url=https://progress.example.com:1234", "--progress-interval=42s",
-		"--leader-elect-lease-duration=60s", "--leader-elect-renew-deadline=40s",
+		"--leader-elect-lease-duration=60s", "--leader-elect-renew-deadline=40s", "--preflight-image=example.com/preflight:v1",
 	)
 	must(o.Validate())
 
@@ -81,6 +81,7 @@ func TestWiring(t *testing.T) {
 		{Flag: "watch-namespace", Got: controllers.Namespace, Want: "team"},
 		{Flag: "external-runtime-kinds", Got: admission.ExternalKinds.Has(schema.ParseGroupKind("Slurm.example.com")), Want: true},
 		{Flag: "active-deadline-from", Got: controllers.DeadlineFrom, Want: trainer.DeadlineFromResume},
+		{Flag: "preflight-image", Got: controllers.PreflightImage, Want: "example.com/preflight:v1"},
 		{Flag: "save-logs", Got: controllers.SaveLogs, Want: false},
 		{Flag: "leader-elect-lease-duration", Got: controllers.DrainTimeout, Want: 16 * time.Second},
 		{Flag: "webhook-cert-dir", Got: certs.Dir, Want: "/certs"},
