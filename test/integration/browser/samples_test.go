@@ -266,8 +266,8 @@ func (s *sample) evict(index int32) {
 func (s *sample) hang(index int32, d time.Duration, message string) {
 	status := &s.Job.Status
 	status.Training = &trainer.TrainingStatus{Attempt: status.Restarts + 1}
-	before := s.Job.DeepCopy()
 	start := s.now
+	spent := trainjob.TimeSpent(status, start.Time)
 
 	s.wait(d)
 	s.fail(index, trainer.FailureError, 1, message)
@@ -275,7 +275,10 @@ func (s *sample) hang(index int32, d time.Duration, message string) {
 	status.LastFailure.Category = trainer.CategoryStall
 	status.LastFailure.Rank = new(index * status.Resources.GPUsPerNode)
 	status.LastFailure.StallStartTime = &start
-	status.TimeSpent = trainjob.NextTimeSpent(before, status, s.now.Time)
+
+	spent.StalledSeconds += int64(d.Seconds())
+	spent.LastUpdateTime = s.now
+	status.TimeSpent = spent
 }
 
 func (s *sample) restart() {
