@@ -58,7 +58,7 @@ func testFiveFaults(t *testing.T) {
 
 	expectMatches(t, plugin("status", r.job),
 		`(?m)^1 .* ago +KeyError: 'label' at `+r.lineOf(raiseKeyError)+` in main \(rank 3, node n\d\)$`,
-		`(?m)^2 .* ago +`+cudaError+` \(rank 3, node n\d\)$`,
+		`(?m)^2 .* ago +`+cudaError+` at `+r.lineOf(abortLikeNCCL)+` in main \(rank 3, node n\d\)$`,
 		`(?m)^3 .* ago +Hang at `+r.lineOf(blockForever)+` in main \(rank 3, node n\d\)$`,
 		`(?m)^4 .* ago +Pod 1 was evicted from node `+evicted.Spec.NodeName+` \(not counted\)$`,
 		`(?m)^5 .* ago +OOMKilled: the container's memory limit is 2Gi \(pod 1, node n\d\)$`,
@@ -95,7 +95,7 @@ func testAbortWithEightWorkers(t *testing.T) {
 
 	r.submitWithFault(5, abortLikeNCCL)
 
-	expectMatches(t, r.waitForRestartOrFailure().Message, "^"+cudaError+` \(rank 5, node n\d\)\. `)
+	expectMatches(t, r.waitForRestartOrFailure().Message, "^"+cudaError+" at "+r.lineOf(abortLikeNCCL)+` in main \(rank 5, node n\d\)\. `)
 	expectMatches(t, plugin("status", r.job), "--attempt 1")
 	expectMatches(t, plugin("logs", r.job, "--attempt", "1"), cudaError)
 }

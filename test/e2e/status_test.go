@@ -73,9 +73,9 @@ func TestCheckInInitContainer(t *testing.T) {
 
 	const line = "check-net] checking job-node-0-0.job"
 	run := p.run("--", "train.py").WaitFor(`init container "check-net" (1 of 1) is running`, "["+line)
-	p.user.Start(t, "logs", p.job).ExpectExit(0, "[0 "+line, "[1 "+line)
+	p.user.Start(t, "logs", p.job).ExpectExit(0, "[pod 0 "+line, "[pod 1 "+line)
 
 	plugin.WriteFile(t, p.dir(), "fault1", "")
 	t.Log(run.ExpectExit(1, "Failed: Exit code 1 (pod 1, ", "container check-net)").Output())
-	p.user.Start(t, "logs", p.job).ExpectExit(0, "[1 "+line)
+	p.user.Start(t, "logs", p.job).ExpectExit(0, "[pod 1 "+line)
 }
