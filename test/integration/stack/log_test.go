@@ -69,7 +69,7 @@ func TestLog(t *testing.T) {
 		`"Created runtime snapshot" .* reason="SnapshotMissing"`,
 		`"Created JobSet" .* reason="Starting" attempt=1`,
 		`"TrainJob changed state" .* reason="PodsReady" oldState="Pending" state="Running"`,
-		`"Restarting TrainJob" .* reason="\w+" .* restarts=1 counted=true message=".*code 7`,
+		`"Restarting TrainJob" .* rule="Failed" counted=true reason="Error" .* restarts=1 message=".*code 7`,
 		`"Deleted JobSet" .* reason="Restarting"`,
 		`"Created JobSet" .* reason="Restarting" attempt=2`,
 		`"TrainJob changed state" .* state="Complete"`,

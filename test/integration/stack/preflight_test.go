@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -185,7 +186,9 @@ func TestPreflightNodeExclusion(t *testing.T) {
 			if status.Restarts != wantRestarts {
 				t.Errorf("got %d restarts, want %d", status.Restarts, wantRestarts)
 			}
-			if r := status.Recovery; r == nil || r.CountedFailures != 1 || !slices.Equal(r.Nodes, wantExcluded) {
+			r := ptr.Deref(status.Recovery, trainer.RecoveryStatus{})
+			excluded := slices.DeleteFunc(slices.Clone(r.Nodes), func(node trainer.AvoidedNode) bool { return !node.Excluded })
+			if r.CountedFailures != 1 || !slices.Equal(excluded, wantExcluded) {
 				t.Errorf("got status.recovery %+v, want 1 counted failure and excluded nodes %v", r, wantExcluded)
 			}
 			waitForWarning(t, namespace, event, bad.Spec.NodeName)
