@@ -2,7 +2,7 @@ import json
 import subprocess
 import sys
 
-from cluster import SOURCE, TrainingTestCase
+from cluster import TrainingTestCase
 
 
 class SamplerTest(TrainingTestCase):
@@ -12,9 +12,10 @@ class SamplerTest(TrainingTestCase):
             import sys, trainjob_sampler as sampler
             names = [name for name in sampler.find_sockets() if name.split("/")[-1] in sys.argv[2:]]
             sampler.find_sockets = lambda: names
+            del sys.argv[2:]
             sampler.main()"""
         pids = [path.suffix[1:] for path in self.directory.glob("pid.*")]
-        output = subprocess.check_output([sys.executable, "-B", "-S", "-c", client, "0.2", *pids], cwd=SOURCE)
+        output = subprocess.check_output([sys.executable, "-B", "-S", "-c", client, "0.2", *pids], cwd=self.directory / "hook")
         return {worker["rank"]: worker for worker in json.loads(output)}
 
     def test_sleeping_stopped_and_blocked_workers(self):
