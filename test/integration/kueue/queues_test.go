@@ -28,12 +28,13 @@ func createQueues(t *testing.T, namespace string, pools ...string) {
 		flavor := namespace + "-" + pool
 		env.CreateKueueObject(t, "resourceflavors", "",
 			fmt.Sprintf(`{kind: ResourceFlavor, metadata: {name: %s}, spec: {nodeLabels: {%s: %s}}}`, flavor, poolLabel, pool))
-		flavors = append(flavors, fmt.Sprintf(`{name: %s, resources: [{name: cpu, nominalQuota: 2}, {name: nvidia.com/gpu, nominalQuota: 2}]}`, flavor))
+		flavors = append(flavors, fmt.Sprintf(`{name: %s, resources: [
+			{name: cpu, nominalQuota: 2}, {name: memory, nominalQuota: 8Gi}, {name: nvidia.com/gpu, nominalQuota: 2}]}`, flavor))
 	}
 	env.CreateKueueObject(t, "clusterqueues", "", fmt.Sprintf(`{kind: ClusterQueue, metadata: {name: %[1]s}, spec: {
 		namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
 		preemption: {withinClusterQueue: LowerPriority}, flavorFungibility: {whenCanPreempt: MayStopSearch},
-		resourceGroups: [{coveredResources: [cpu, nvidia.com/gpu], flavors: [%[2]s]}]}}`, namespace, strings.Join(flavors, ", ")))
+		resourceGroups: [{coveredResources: [cpu, memory, nvidia.com/gpu], flavors: [%[2]s]}]}}`, namespace, strings.Join(flavors, ", ")))
 	env.CreateKueueObject(t, "localqueues", namespace,
 		fmt.Sprintf(`{kind: LocalQueue, metadata: {name: %s}, spec: {clusterQueue: %s}}`, harness.KueueQueue, namespace))
 }
