@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/git-pkgs/gitignore"
 )
 
 const (
@@ -147,21 +149,11 @@ func (d *Directory) add(ctx context.Context, file string, child fs.DirEntry, s s
 		s.hidden = false
 	}
 
-	// The rules are in order of precedence.
-	switch {
-	case match.Ignored:
-		return nil
-	case match.Negate && wildcardPart(match.Pattern, name) == "": // A wildcard such as !*/ must not include credentials.
-	case child.IsDir() && isEnvironment(file):
-		return nil
-	case child.IsDir() && d.overrides.parents.Has(name):
-	case !match.Negate && s.repository.ignores(file, child.Type()):
-		return nil
-	case s.hidden && !s.repository.tracks(file), child.Type().IsRegular() && holdsCredentials(file):
-		if base := child.Name(); base != IgnoreFile && base != ".gitignore" { // No program misses these.
-			d.Withheld = append(d.Withheld, pattern)
-		}
-
+	omitted, withheld := d.omits(file, child, match, s)
+	if base := child.Name(); withheld && base != IgnoreFile && base != ".gitignore" { // No program misses these.
+		d.Withheld = append(d.Withheld, pattern)
+	}
+	if omitted {
 		return nil
 	}
 
@@ -175,6 +167,29 @@ func (d *Directory) add(ctx context.Context, file string, child fs.DirEntry, s s
 	}
 
 	return d.insert(ctx, file, info, s)
+}
+
+// omits reports whether a path is omitted, and whether that is only because it can hold credentials. match is the pattern of
+// IgnoreFile that applies. The rules are in order of precedence.
+func (d *Directory) omits(file string, child fs.DirEntry, match gitignore.MatchResult, s scope) (omitted, withheld bool) {
+	name := relative(d.root, file)
+
+	switch {
+	case match.Ignored:
+		return true, false
+	case match.Negate && wildcardPart(match.Pattern, name) == "": // A wildcard such as !*/ must not include credentials.
+		return false, false
+	case child.IsDir() && isEnvironment(file):
+		return true, false
+	case child.IsDir() && d.overrides.parents.Has(name):
+		return false, false
+	case !match.Negate && s.repository.ignores(file, child.Type()):
+		return true, false
+	case s.hidden && !s.repository.tracks(file), child.Type().IsRegular() && holdsCredentials(file):
+		return true, true
+	}
+
+	return false, false
 }
 
 // insert adds a selected path and, if it is a directory, its content.
