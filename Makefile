@@ -47,10 +47,6 @@ demo: ## Follow a TrainJob through a drain and a broken node, on a local control
 	@echo '== Compiling the demo (about two minutes on the first run)'
 	@CGO_ENABLED=0 go run ./hack/demo
 
-.PHONY: demo-gang
-demo-gang: ## Run two gang-scheduled TrainJobs that compete for nodes.
-	@CGO_ENABLED=0 go run ./hack/demo/gang
-
 .PHONY: demo-train
 demo-train: ## Run the demo with PyTorch on real nodes. Requires root on Linux.
 	@hack/cluster/check-prereqs.sh
