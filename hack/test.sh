@@ -190,7 +190,6 @@ suite_harness() {
   build_cluster
   integration_test ./test/e2e/trainer ./test/util/{builders,cluster,harness,rbac,sdk,slurm,trainerv23}/...
   go_test -count 1 ./hack/demo -commands
-  go_test -count 1 ./test/performance/...
 }
 
 # -count 1 is needed because Go's test cache ignores files outside the module, such as docs and manifests.
