@@ -47,13 +47,14 @@ linters:
             - sigs.k8s.io/jobset/api/
         pure:
           files:
-            - "${config-path}/pkg/{convert,errortext,inspect,preflight/report,render,runtimesnapshot,trainjob,util/redact,util/textutil,util/untrusted,validation,workerhook}/**"
+            - "${config-path}/pkg/{convert,errortext,history/timeline,inspect,preflight/report,render,runtimesnapshot,trainjob,util/redact,util/textutil,util/untrusted,validation,workerhook}/**"
             - "!$test"
           allow:
             - $gostd
             - github.com/trainjob/controller/apis/
             - github.com/trainjob/controller/artifacts
             - github.com/trainjob/controller/pkg/errortext
+            - github.com/trainjob/controller/pkg/inspect
             - github.com/trainjob/controller/pkg/preflight/report
             - github.com/trainjob/controller/pkg/render
             - github.com/trainjob/controller/pkg/runtimesnapshot
@@ -153,7 +154,7 @@ linters:
       - path: _test\.go
         linters: [gocyclo]
       # Only the pure packages are forbidden to read the clock.
-      - path-except: ^pkg/(errortext|inspect|preflight/report|render|runtimesnapshot|trainjob|util/(redact|textutil|untrusted)|validation)/
+      - path-except: ^pkg/(errortext|history/timeline|inspect|preflight/report|render|runtimesnapshot|trainjob|util/(redact|textutil|untrusted)|validation)/
         linters: [forbidigo]
 formatters:
   enable:

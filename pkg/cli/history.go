@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
 )
 
@@ -117,7 +118,7 @@ func (o *historyOptions) printJobs(out io.Writer, jobs []history.Summary, now ti
 	w.printf("%sNAME\tSTATE\tREASON\tRUNTIME\tPODS\tRESTARTS\tAGE\tRUN TIME\tDELETED\tMESSAGE\n", textIf(o.all, "NAMESPACE\t"))
 
 	for _, job := range jobs {
-		duration := inspect.FormatDuration(time.Duration(job.RunSeconds) * time.Second)
+		duration := timeline.FormatDuration(time.Duration(job.RunSeconds) * time.Second)
 		deleted := "-"
 		if job.DeletionReason != "" {
 			deleted = fmt.Sprintf("%s ago (%s)", formatAge(metav1.NewTime(job.Deleted), now), job.DeletionReason)
@@ -153,7 +154,7 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	printSource(w, inspect.GetSource(o.Job))
 	printRecovery(w, inspect.NewStatus(o, record.EndTime(now)), now)
 	if w.err == nil {
-		w.err = printTimeline(out, inspect.NewTimeline(o, record.EndTime(now)))
+		w.err = printTimeline(out, record.Timeline(now))
 	}
 	if w.err == nil {
 		w.err = printPods(out, inspect.AllPods(o))
@@ -170,13 +171,12 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	return w.err
 }
 
-func printTimeline(out io.Writer, t *inspect.Timeline) error {
+func printTimeline(out io.Writer, t *timeline.Timeline) error {
 	w := &writer{out: out}
 	w.printf("TrainJob %s/%s, created %s\n", t.Namespace, t.Name, t.Start.UTC().Format(time.RFC3339))
 	for _, m := range t.Entries {
 		w.printf("%9s  %s%s\n", "+"+m.Time.Sub(t.Start.Time).Round(time.Second).String(),
 			textIf(m.Warning, "! "), collapseWhitespace(m.Object+" "+m.Message))
 	}
-	printReadErrors(w, t.ReadErrors)
 	return w.err
 }

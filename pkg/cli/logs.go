@@ -267,7 +267,7 @@ func (l *logOptions) prefixOf(container podContainer, indexes inspect.Indexes) s
 }
 
 func getContainerStatus(pod *corev1.Pod, container string) corev1.ContainerStatus {
-	for _, status := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+	for _, status := range podinfo.ContainerStatuses(pod) {
 		if status.Name == container {
 			return status
 		}

@@ -13,7 +13,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
 var (
@@ -71,7 +71,7 @@ type Summary struct {
 	Started  time.Time `json:"started,omitzero"`
 	Finished time.Time `json:"finished,omitzero"`
 
-	// QueueSeconds and RunSeconds are the queue time and run time as of LastUpdateTime. See inspect.Durations and AdvanceTo.
+	// QueueSeconds and RunSeconds are the queue time and run time as of LastUpdateTime. See timeline.Durations and AdvanceTo.
 	// LastUpdateTime is zero during a restart, when neither increases.
 	QueueSeconds   int64     `json:"queueSeconds"`
 	RunSeconds     int64     `json:"runSeconds"`
@@ -83,7 +83,7 @@ type Summary struct {
 }
 
 // Transition records a change of a TrainJob's state, reason or attempt.
-type Transition = inspect.Transition
+type Transition = timeline.Transition
 
 // ProgressPoint is a single training progress report.
 type ProgressPoint struct {

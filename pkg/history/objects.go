@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
@@ -25,7 +26,7 @@ func (r *Record) EndTime(now time.Time) time.Time {
 	case DeletionReasonNone:
 		return now
 	case DeletionReasonUnknown: // The TrainJob may have been deleted long before the deletion was detected.
-		return inspect.LastActivity(r.Job)
+		return timeline.LastActivity(r.Job)
 	}
 	return r.Deleted
 }
@@ -34,12 +35,11 @@ func (r *Record) EndTime(now time.Time) time.Time {
 // inspect.PodDeleted, because its last observed phase is either out of date or only reflects the SIGTERM sent on deletion.
 func (r *Record) Objects(now time.Time) *inspect.Objects {
 	o := &inspect.Objects{
-		Job:         r.Job,
-		JobSet:      r.JobSet,
-		Jobs:        r.Jobs,
-		Pods:        slices.Clone(r.Pods),
-		Events:      r.Events,
-		Transitions: r.Transitions,
+		Job:    r.Job,
+		JobSet: r.JobSet,
+		Jobs:   r.Jobs,
+		Pods:   slices.Clone(r.Pods),
+		Events: r.Events,
 	}
 
 	// The runtime is needed to compute indexes for MPI pods created by Kubeflow Trainer. If decoding fails, the indexes are unknown.
@@ -63,6 +63,11 @@ func (r *Record) Objects(now time.Time) *inspect.Objects {
 	}
 
 	return o
+}
+
+// Timeline returns the timeline of the TrainJob until its EndTime.
+func (r *Record) Timeline(now time.Time) *timeline.Timeline {
+	return timeline.New(r.Objects(now), r.Transitions, r.EndTime(now))
 }
 
 // maxStopDelay is the maximum delay between pod termination and the recorded suspension or deletion time.

@@ -8,7 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/redact"
 	"github.com/trainjob/controller/pkg/util/textutil"
@@ -16,8 +16,8 @@ import (
 
 // States lists the values of Summary.State in lifecycle order.
 var States = []trainer.TrainJobState{
-	trainer.TrainJobPending, trainer.TrainJobSuspended, trainer.TrainJobRunning, inspect.StateStalled,
-	trainer.TrainJobComplete, trainer.TrainJobFailed, inspect.StateDeleted,
+	trainer.TrainJobPending, trainer.TrainJobSuspended, trainer.TrainJobRunning, timeline.StateStalled,
+	trainer.TrainJobComplete, trainer.TrainJobFailed, timeline.StateDeleted,
 }
 
 // maxSummaryMessage is the maximum length of Summary.Message, in bytes.
@@ -26,7 +26,7 @@ const maxSummaryMessage = 400
 // NewSummary returns the summary of a TrainJob that has not been deleted.
 func NewSummary(job *trainer.TrainJob) Summary {
 	status := &job.Status
-	current := inspect.CurrentTransition(job)
+	current := timeline.CurrentTransition(job)
 	s := Summary{
 		UID:            job.UID,
 		Namespace:      job.Namespace,
@@ -40,7 +40,7 @@ func NewSummary(job *trainer.TrainJob) Summary {
 		GPUs:           int64(ptr.Deref(status.Resources.NumNodes, 0)) * int64(status.Resources.GPUsPerNode),
 		Restarts:       status.Restarts,
 		Created:        job.CreationTimestamp.Time,
-		LastUpdateTime: inspect.LastActivity(job),
+		LastUpdateTime: timeline.LastActivity(job),
 	}
 
 	if status.StartTime != nil {
@@ -48,7 +48,7 @@ func NewSummary(job *trainer.TrainJob) Summary {
 	}
 
 	s.Finished, _ = trainjob.FinishTime(job)
-	queue, run := inspect.Durations(job, s.LastUpdateTime)
+	queue, run := timeline.Durations(job, s.LastUpdateTime)
 	s.QueueSeconds = int64(queue.Seconds())
 	s.RunSeconds = int64(run.Seconds())
 
@@ -63,14 +63,14 @@ func NewSummary(job *trainer.TrainJob) Summary {
 }
 
 // cause returns the line that best explains why a TrainJob is not training, or "" if nothing is wrong.
-func cause(status *trainer.TrainJobStatus, current inspect.Transition) string {
+func cause(status *trainer.TrainJobStatus, current timeline.Transition) string {
 	failure := status.LastFailure
 	switch {
 	case current.State == trainer.TrainJobFailed && failure != nil && failure.Reason == current.Reason:
 		return trainjob.DescribeFailure(failure)
 	case current.State != trainer.TrainJobFailed && status.BlockedBy != nil:
 		return textutil.FirstLine(status.BlockedBy.Message)
-	case current.State == trainer.TrainJobPending, current.State == inspect.StateStalled, current.State == trainer.TrainJobFailed:
+	case current.State == trainer.TrainJobPending, current.State == timeline.StateStalled, current.State == trainer.TrainJobFailed:
 		return textutil.FirstLine(current.Message)
 	}
 	return ""
@@ -106,7 +106,7 @@ func (s *Summary) AdvanceTo(now time.Time) {
 	switch s.State {
 	case trainer.TrainJobPending, trainer.TrainJobSuspended:
 		s.QueueSeconds += seconds
-	case trainer.TrainJobRunning, inspect.StateStalled:
+	case trainer.TrainJobRunning, timeline.StateStalled:
 		s.RunSeconds += seconds
 	default:
 		return
@@ -124,7 +124,7 @@ func (s *Summary) MarkDeleted(now time.Time, reason DeletionReason) {
 	}
 
 	if s.Finished.IsZero() {
-		s.State = inspect.StateDeleted
+		s.State = timeline.StateDeleted
 		s.Reason = ""
 		s.Message = ""
 	}

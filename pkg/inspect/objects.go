@@ -23,8 +23,6 @@ type Objects struct {
 	Pods            []corev1.Pod
 	// Events holds the events of the TrainJob and its related objects, in any order.
 	Events []corev1.Event
-	// Transitions holds the state transitions that the history server recorded, oldest first. It can be empty.
-	Transitions []Transition
 	// SavedLogs lists the attempts that have a saved log.
 	SavedLogs []int32
 	// Queue is the Kueue admission state, or nil if the TrainJob is not managed by Kueue.

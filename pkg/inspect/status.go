@@ -177,7 +177,7 @@ func NewStatus(o *Objects, now time.Time) *Status {
 		Preflight:          job.Status.Preflight,
 		Progress:           job.Status.TrainerStatus.DeepCopy(),
 		Jobs:               job.Status.JobsStatus,
-		Events:             summarizeEvents(o.Events),
+		Events:             SummarizeEvents(o.Events),
 		ReadErrors:         o.ReadErrors,
 	}
 
@@ -197,8 +197,8 @@ func NewStatus(o *Objects, now time.Time) *Status {
 	}
 
 	s.Message = redact.Sanitize(s.Message)
-	s.LastFailure = lastFailure(job)
-	s.Attempts = attemptRecords(job)
+	s.LastFailure = LastFailure(job)
+	s.Attempts = AttemptRecords(job)
 	s.SavedLogs = o.SavedLogs
 
 	s.Stall = job.Status.GetStall().DeepCopy()
@@ -248,15 +248,15 @@ func getLimits(job *trainer.TrainJob, now time.Time) (deadline, ttl *Limit) {
 	if seconds := limits.TTLSecondsAfterFinished; seconds != nil {
 		ttl = &Limit{Seconds: int64(*seconds)}
 		if ended {
-			ttl.setExpiration(finished.Add(secondsToDuration(int64(*seconds))), now)
+			ttl.setExpiration(finished.Add(SecondsToDuration(int64(*seconds))), now)
 		}
 	}
 
 	return deadline, ttl
 }
 
-// secondsToDuration converts seconds to a Duration, saturating instead of overflowing.
-func secondsToDuration(n int64) time.Duration {
+// SecondsToDuration converts seconds to a Duration, saturating instead of overflowing.
+func SecondsToDuration(n int64) time.Duration {
 	const maxSeconds = int64(1<<63-1) / int64(time.Second)
 	return time.Duration(min(n, maxSeconds)) * time.Second
 }
@@ -320,7 +320,7 @@ func summarizePod(pod *corev1.Pod, indexes Indexes) Pod {
 	}
 
 	_, p.Ready = podinfo.ConditionTrueSince(pod, corev1.PodReady)
-	for _, s := range allContainerStatuses(pod) {
+	for _, s := range podinfo.ContainerStatuses(pod) {
 		p.Restarts += s.RestartCount
 		ended := s.State.Terminated
 		if ended == nil {
@@ -340,10 +340,6 @@ func summarizePod(pod *corev1.Pod, indexes Indexes) Pod {
 	return p
 }
 
-func allContainerStatuses(pod *corev1.Pod) []corev1.ContainerStatus {
-	return slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
-}
-
 // PodDeleted is the phase that the history server reports for a pod that was deleted before it finished.
 const PodDeleted corev1.PodPhase = "Deleted"
 
@@ -361,8 +357,8 @@ func getPodState(pod *corev1.Pod) string {
 	return string(pod.Status.Phase)
 }
 
-// summarizeEvents summarizes events, oldest first.
-func summarizeEvents(events []corev1.Event) []Event {
+// SummarizeEvents summarizes events, oldest first.
+func SummarizeEvents(events []corev1.Event) []Event {
 	var all []Event
 	for i := range events {
 		e := &events[i]

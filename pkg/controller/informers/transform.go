@@ -2,7 +2,6 @@ package informers
 
 import (
 	"runtime"
-	"slices"
 	"unique"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -55,7 +54,7 @@ func trimPod(pod *corev1.Pod, parse func(*corev1.Pod) *podinfo.Pod) *podinfo.Pod
 	}
 
 	pod = pod.DeepCopy()
-	for _, status := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+	for _, status := range podinfo.ContainerStatuses(pod) {
 		for _, exit := range []*corev1.ContainerStateTerminated{status.State.Terminated, status.LastTerminationState.Terminated} {
 			if exit != nil {
 				exit.Message = ""

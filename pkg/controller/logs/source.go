@@ -72,7 +72,7 @@ func publishesLog(pod *corev1.Pod, container string) bool {
 
 // runsAgain reports whether the kubelet has restarted a container.
 func runsAgain(pod *corev1.Pod, container string) bool {
-	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	statuses := podinfo.ContainerStatuses(pod)
 
 	return slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool {
 		return s.Name == container && s.State.Running != nil && s.LastTerminationState.Terminated != nil

@@ -2,7 +2,6 @@ package collector
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/util/logtail"
 	"github.com/trainjob/controller/pkg/util/panics"
 )
@@ -73,7 +73,7 @@ func newLogReader(core kubernetes.Interface, lines int64, notify func(*corev1.Po
 
 // enqueueFailures queues a log request for each container failure in pod that has not been seen before.
 func (r *logReader) enqueueFailures(pod *corev1.Pod) {
-	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+	for _, s := range podinfo.ContainerStatuses(pod) {
 		f := logRequest{pod: pod}
 		terminated := s.State.Terminated
 		restarts := s.RestartCount

@@ -15,7 +15,6 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -83,7 +82,7 @@ func TestAllAttemptsAreRecorded(t *testing.T) {
 				t.Errorf("got summary %+v and %d Jobs, want a Pending TrainJob with 2 Jobs", record.Summary, len(record.Jobs))
 			}
 			var got []string
-			for _, attempt := range inspect.NewTimeline(record.Objects(f.clock.Now()), f.clock.Now()).Attempts {
+			for _, attempt := range record.Timeline(f.clock.Now()).Attempts {
 				cause := ptr.Deref(attempt.Failure, trainer.Failure{}).Pod
 				got = append(got, fmt.Sprintf("attempt %d: %d row, cause %s", attempt.Number, len(attempt.Rows), cause))
 			}

@@ -5,7 +5,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -13,7 +13,7 @@ import (
 func changeFromTrainJob(job *trainer.TrainJob) history.Change {
 	status := &job.Status
 	change := history.Change{UID: job.UID, Job: job, Summary: history.NewSummary(job)}
-	if current := inspect.CurrentTransition(job); !current.Time.IsZero() {
+	if current := timeline.CurrentTransition(job); !current.Time.IsZero() {
 		change.Transitions = []history.Transition{current}
 	}
 

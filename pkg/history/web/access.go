@@ -2,7 +2,6 @@ package web
 
 import (
 	"context"
-	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/auth"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
 // canGet reports whether user can get resource in the namespace of job. RBAC identifies namespaces only by name,
@@ -94,7 +94,7 @@ func hideLogs(record *history.Record) {
 	record.LogsHidden = len(record.Logs) > 0
 	record.Logs = nil
 	for _, pod := range record.Pods {
-		for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		for _, s := range podinfo.ContainerStatuses(&pod) {
 			if t := s.State.Terminated; t != nil {
 				t.Message = ""
 			}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
 const maxCharts = 12
@@ -44,7 +44,7 @@ type sample struct {
 
 // buildCharts returns a chart for each numeric metric, sorted by name, followed by a chart of the progress percentage.
 // All charts use the same time axis as the timeline.
-func buildCharts(points []history.ProgressPoint, timeline *inspect.Timeline) []chart {
+func buildCharts(points []history.ProgressPoint, tl *timeline.Timeline) []chart {
 	series := map[string][]sample{}
 	var progress []sample
 	for _, p := range points {
@@ -61,18 +61,18 @@ func buildCharts(points []history.ProgressPoint, timeline *inspect.Timeline) []c
 
 	var all []chart
 	for _, name := range slices.Sorted(maps.Keys(series))[:min(len(series), maxCharts)] {
-		all = append(all, newChart(name, series[name], timeline))
+		all = append(all, newChart(name, series[name], tl))
 	}
 
 	if len(progress) > 0 {
-		all = append(all, newChart("Progress (%)", progress, timeline))
+		all = append(all, newChart("Progress (%)", progress, tl))
 	}
 
 	return all
 }
 
 // newChart plots samples, which must be sorted by time.
-func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
+func newChart(name string, samples []sample, tl *timeline.Timeline) chart {
 	last := samples[len(samples)-1].value
 	low := last
 	high := last
@@ -86,7 +86,7 @@ func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
 		Last: formatNumber(last, 4),
 		Min:  formatNumber(low, 4),
 		Max:  formatNumber(high, 4),
-		X:    timeAxis(timeline, 4),
+		X:    timeAxis(tl, 4),
 	}
 
 	values := valueTicks(low, high)
@@ -97,20 +97,20 @@ func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
 		c.Y = append(c.Y, tick{Position: y(value), Label: formatNumber(value, 5)})
 	}
 
-	for _, at := range timeline.TrainJob.Failures {
-		c.Failures = append(c.Failures, timeline.Position(at.Time))
+	for _, at := range tl.TrainJob.Failures {
+		c.Failures = append(c.Failures, tl.Position(at.Time))
 	}
 
 	var path strings.Builder
-	spans := timeline.TrainJob.Spans
+	spans := tl.TrainJob.Spans
 	for i, s := range samples {
 		interrupted := i == 0
 		for ; len(spans) > 0 && spans[0].Start.Time.Before(s.at); spans = spans[1:] {
-			training := spans[0].Phase == inspect.PhaseRunning || spans[0].Phase == inspect.PhaseStalled
+			training := spans[0].Phase == timeline.PhaseRunning || spans[0].Phase == timeline.PhaseStalled
 			interrupted = interrupted || !training
 		}
 
-		c.LastX = timeline.Position(s.at)
+		c.LastX = tl.Position(s.at)
 		c.LastY = y(s.value)
 		if interrupted {
 			fmt.Fprintf(&path, "M%g %g", c.LastX, c.LastY)
@@ -123,10 +123,10 @@ func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
 }
 
 // timeAxis returns the ticks of the time axis, labeled with the time elapsed since the TrainJob was created.
-func timeAxis(timeline *inspect.Timeline, intervals int) []tick {
+func timeAxis(tl *timeline.Timeline, intervals int) []tick {
 	var ticks []tick
-	for _, d := range inspect.TimeTicks(timeline.Duration(), intervals) {
-		ticks = append(ticks, tick{Position: timeline.Position(timeline.Start.Add(d)), Label: inspect.FormatDuration(d)})
+	for _, d := range timeline.TimeTicks(tl.Duration(), intervals) {
+		ticks = append(ticks, tick{Position: tl.Position(tl.Start.Add(d)), Label: timeline.FormatDuration(d)})
 	}
 	return ticks
 }

@@ -8,12 +8,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
 func TestChartAxes(t *testing.T) {
-	timeline := &inspect.Timeline{Start: metav1.NewTime(builders.Epoch), End: metav1.NewTime(builders.Time(200))}
+	tl := &timeline.Timeline{Start: metav1.NewTime(builders.Epoch), End: metav1.NewTime(builders.Time(200))}
 	labels := func(ticks []tick) (all []string) {
 		for _, tick := range ticks {
 			all = append(all, tick.Label)
@@ -35,7 +35,7 @@ func TestChartAxes(t *testing.T) {
 			for i, value := range strings.Fields(values) {
 				points = append(points, history.ProgressPoint{Time: builders.Time(50 * i), Metrics: map[string]string{"loss": value}})
 			}
-			c := buildCharts(points, timeline)[0]
+			c := buildCharts(points, tl)[0]
 			if got := strings.Join(labels(c.Y), " "); got != want {
 				t.Errorf("got value axis %q, want %q", got, want)
 			}
@@ -45,8 +45,8 @@ func TestChartAxes(t *testing.T) {
 		})
 	}
 	t.Run("line has a gap while suspended", func(t *testing.T) {
-		timeline.TrainJob.Spans = []inspect.Span{{Phase: inspect.PhaseSuspended, Start: metav1.NewTime(builders.Time(120))}}
-		c := newChart("loss", []sample{{builders.Time(0), 1}, {builders.Time(100), 0.5}, {builders.Time(200), 0}}, timeline)
+		tl.TrainJob.Spans = []timeline.Span{{Phase: timeline.PhaseSuspended, Start: metav1.NewTime(builders.Time(120))}}
+		c := newChart("loss", []sample{{builders.Time(0), 1}, {builders.Time(100), 0.5}, {builders.Time(200), 0}}, tl)
 		if want := "M0 0L0 0L50 50M100 100L100 100"; c.Path != want {
 			t.Errorf("got path %q, want %q", c.Path, want)
 		}

@@ -14,6 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/auth"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
@@ -35,9 +36,9 @@ var podPriorities = map[corev1.PodPhase]int{corev1.PodFailed: -1, inspect.PodDel
 type jobView struct {
 	*history.Record
 	Status   *inspect.Status
-	Timeline *inspect.Timeline
+	Timeline *timeline.Timeline
 	Axis     []tick
-	Phases   []inspect.Phase
+	Phases   []timeline.Phase
 	// Attempts holds the displayed attempts, and Cause is the root cause of the most recent failed attempt.
 	Attempts []attemptView
 	Cause    *trainer.Failure
@@ -56,24 +57,24 @@ type jobView struct {
 }
 
 type attemptView struct {
-	inspect.Attempt
+	timeline.Attempt
 	MoreRows int
 }
 
 // timelineRowView is the template data for one row of the timeline.
 type timelineRowView struct {
-	inspect.Row
-	Timeline *inspect.Timeline
+	timeline.Row
+	Timeline *timeline.Timeline
 	Axis     []tick
 }
 
 // TimelineRow returns the template data for one row of the timeline.
-func (v *jobView) TimelineRow(row inspect.Row) timelineRowView {
+func (v *jobView) TimelineRow(row timeline.Row) timelineRowView {
 	return timelineRowView{Row: row, Timeline: v.Timeline, Axis: v.Axis}
 }
 
 // Width returns the width of a span as a percentage of the timeline. Short spans are widened so that they remain visible.
-func (t timelineRowView) Width(span inspect.Span) float64 {
+func (t timelineRowView) Width(span timeline.Span) float64 {
 	return max(round(t.Timeline.Position(span.End.Time)-t.Timeline.Position(span.Start.Time)), 0.15)
 }
 
@@ -105,7 +106,7 @@ func (v *jobView) LastPendingMessage() string {
 }
 
 // TimeIn returns the total time that the TrainJob has spent in a phase.
-func (v *jobView) TimeIn(phase inspect.Phase) (total time.Duration) {
+func (v *jobView) TimeIn(phase timeline.Phase) (total time.Duration) {
 	for _, span := range v.Timeline.TrainJob.Spans {
 		if span.Phase == phase {
 			total += span.Duration()
@@ -159,10 +160,10 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 	v := &jobView{
 		Record:   record,
 		Status:   inspect.NewStatus(o, until),
-		Timeline: inspect.NewTimeline(o, until),
-		Phases:   inspect.Phases,
+		Timeline: timeline.New(o, record.Transitions, until),
+		Phases:   timeline.Phases,
 		Pods:     inspect.AllPods(o),
-		GPUHours: inspect.GPUHours(o, until),
+		GPUHours: timeline.GPUHours(o, until),
 	}
 
 	v.Axis = timeAxis(v.Timeline, 6)

@@ -9,7 +9,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -20,7 +20,7 @@ func TestStalledJobPage(t *testing.T) {
 	} {
 		t.Run(string(reason), func(t *testing.T) {
 			change, since := makePopulatedChange(t, "llama", "text"), metav1.NewTime(builders.Time(90))
-			change.Summary.State, change.Summary.DeletionReason, change.Transitions = inspect.StateStalled, reason, nil
+			change.Summary.State, change.Summary.DeletionReason, change.Transitions = timeline.StateStalled, reason, nil
 			change.Summary.Reason = string(trainer.StallNoProgress)
 			change.Job.Status = trainer.TrainJobStatus{
 				State:       trainer.TrainJobRunning,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -42,7 +43,7 @@ var templateFuncs = template.FuncMap{
 		return "Not deleted"
 	},
 	"timestamp":       formatTimestamp,
-	"duration":        inspect.FormatDuration,
+	"duration":        timeline.FormatDuration,
 	"seconds":         formatSeconds,
 	"jobURL":          func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
 	"describeFailure": trainjob.DescribeFailure,
@@ -50,7 +51,7 @@ var templateFuncs = template.FuncMap{
 	"wordBreaks":      insertWordBreaks,
 }
 
-func formatSeconds(n int64) string { return inspect.FormatDuration(time.Duration(n) * time.Second) }
+func formatSeconds(n int64) string { return timeline.FormatDuration(time.Duration(n) * time.Second) }
 
 // wordBoundary matches the word boundaries in an identifier, excluding hyphens.
 var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])|([_./])`)

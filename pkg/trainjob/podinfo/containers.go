@@ -138,7 +138,7 @@ func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 // that the pod is waiting for. It omits a sidecar that the kubelet has stopped because the pod was finishing.
 func BlockingContainers(pod *corev1.Pod, includeRunning bool) []string {
 	var names []string
-	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+	for _, s := range ContainerStatuses(pod) {
 		exit := s.State.Terminated
 		if s.State.Waiting != nil {
 			exit = s.LastTerminationState.Terminated
@@ -161,4 +161,9 @@ func isInitializing(pod *corev1.Pod, status *corev1.ContainerStatus) bool {
 	hasStartedAsSidecar := isSidecar(pod, status.Name) && ptr.Deref(status.Started, true)
 
 	return isInit && pod.Status.Phase != corev1.PodRunning && status.State.Running != nil && !hasStartedAsSidecar
+}
+
+// ContainerStatuses returns the statuses of a pod's init containers, followed by those of its other containers.
+func ContainerStatuses(pod *corev1.Pod) []corev1.ContainerStatus {
+	return slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
 }

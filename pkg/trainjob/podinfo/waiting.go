@@ -97,7 +97,7 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 		}
 	}
 
-	for _, status := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+	for _, status := range ContainerStatuses(pod) {
 		if status.State.Running != nil && !status.Ready {
 			return &Waiting{
 				Reason:   trainer.ReasonContainerNotReady,

@@ -14,7 +14,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
@@ -143,7 +143,7 @@ func (s *sample) setState(state trainer.TrainJobState, reason, message string) {
 
 func (s *sample) observe() {
 	s.Summary = history.NewSummary(s.Job)
-	s.Transitions = append(s.Transitions, inspect.CurrentTransition(s.Job))
+	s.Transitions = append(s.Transitions, timeline.CurrentTransition(s.Job))
 }
 
 func (s *sample) addEvent(eventType, reason, kind, name, message string) {

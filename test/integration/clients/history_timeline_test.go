@@ -11,7 +11,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -25,8 +25,8 @@ func TestHistoryDurations(t *testing.T) {
 	unschedulable := builders.TorchSpec()
 	unschedulable.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector = map[string]string{"example.com/missing": "true"}
 	env.NewNamedRuntime(t, namespace, "unschedulable", unschedulable)
-	phases := func(r *history.Record) (all []inspect.Phase) {
-		for _, span := range inspect.NewTimeline(r.Objects(time.Now()), r.EndTime(time.Now())).TrainJob.Spans {
+	phases := func(r *history.Record) (all []timeline.Phase) {
+		for _, span := range r.Timeline(time.Now()).TrainJob.Spans {
 			all = append(all, span.Phase)
 		}
 		return all
@@ -46,14 +46,14 @@ func TestHistoryDurations(t *testing.T) {
 			return ""
 		})
 		if r.State != trainer.TrainJobFailed || r.QueueSeconds < 3 || r.RunSeconds != 0 ||
-			!slices.Equal(phases(r), []inspect.Phase{inspect.PhaseScheduling}) {
+			!slices.Equal(phases(r), []timeline.Phase{timeline.PhaseScheduling}) {
 			t.Errorf("got %+v with phases %v, want a TrainJob that failed while queued", r.Summary, phases(r))
 		}
 	})
 
 	t.Run("a TrainJob is suspended, resumed and deleted while running", func(t *testing.T) {
 		t.Parallel()
-		waitForPhase := func(phase inspect.Phase) {
+		waitForPhase := func(phase timeline.Phase) {
 			server.waitForRecord(t, user, namespace, "deleted", func(r *history.Record) string {
 				if all := phases(r); len(all) == 0 || all[len(all)-1] != phase || time.Since(r.Job.Status.LastTransitionTime.Time) < time.Second {
 					return fmt.Sprintf("got phases %v, want the last phase to be %s for at least 1s", all, phase)
@@ -62,14 +62,14 @@ func TestHistoryDurations(t *testing.T) {
 			})
 		}
 		job := env.NewTrainJob(t, namespace, "deleted")
-		waitForPhase(inspect.PhaseRunning)
+		waitForPhase(timeline.PhaseRunning)
 		env.PatchTrainJob(t, namespace, job.Name, `{"spec": {"suspend": true}}`)
-		waitForPhase(inspect.PhaseSuspended)
+		waitForPhase(timeline.PhaseSuspended)
 		env.PatchTrainJob(t, namespace, job.Name, `{"spec": {"suspend": false}}`)
-		waitForPhase(inspect.PhaseRunning)
+		waitForPhase(timeline.PhaseRunning)
 		env.DeleteTrainJob(t, namespace, job.Name)
 		r := server.waitForRecord(t, user, namespace, job.Name, func(r *history.Record) string {
-			if r.State != inspect.StateDeleted || slices.ContainsFunc(r.Pods, func(p corev1.Pod) bool { return p.DeletionTimestamp == nil }) {
+			if r.State != timeline.StateDeleted || slices.ContainsFunc(r.Pods, func(p corev1.Pod) bool { return p.DeletionTimestamp == nil }) {
 				return fmt.Sprintf("got state %s, want Deleted and all pods deleted", r.State)
 			}
 			return ""

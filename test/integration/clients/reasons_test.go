@@ -22,6 +22,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	plugin "github.com/trainjob/controller/pkg/cli"
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
@@ -241,12 +242,12 @@ func TestHealthyTrainJobInHistory(t *testing.T) {
 	server.waitForRecord(t, viewer, namespace, job.Name, func(r *history.Record) string {
 		now := metav1.Now().Time
 		o := r.Objects(now)
-		pods, attempts := inspect.AllPods(o), inspect.NewTimeline(o, now).Attempts
+		pods, attempts := inspect.AllPods(o), r.Timeline(now).Attempts
 		if len(pods) != 2 || slices.ContainsFunc(pods, func(p inspect.Pod) bool { return p.State != "Running" }) {
 			return fmt.Sprintf("got pods %+v, want two Running pods", pods)
 		}
 		for _, row := range attempts[0].Rows {
-			if len(row.Spans) == 0 || row.Spans[len(row.Spans)-1].Phase != inspect.PhaseRunning {
+			if len(row.Spans) == 0 || row.Spans[len(row.Spans)-1].Phase != timeline.PhaseRunning {
 				return fmt.Sprintf("got timeline row %+v, want it to end with Running", row)
 			}
 		}
@@ -273,8 +274,8 @@ func TestHealthyTrainJobInHistory(t *testing.T) {
 		if pods := inspect.AllPods(o); slices.ContainsFunc(pods, func(p inspect.Pod) bool { return p.State != string(inspect.PodDeleted) }) {
 			return fmt.Sprintf("got pods %+v, want them to be deleted", pods)
 		}
-		for _, row := range inspect.NewTimeline(o, now).Attempts[0].Rows {
-			if !slices.ContainsFunc(row.Spans, func(s inspect.Span) bool { return s.Phase == inspect.PhaseRunning }) {
+		for _, row := range r.Timeline(now).Attempts[0].Rows {
+			if !slices.ContainsFunc(row.Spans, func(s timeline.Span) bool { return s.Phase == timeline.PhaseRunning }) {
 				return fmt.Sprintf("got timeline row %+v, want it to show that the stopped pod was running", row)
 			}
 		}

@@ -1,4 +1,4 @@
-package inspect
+package timeline
 
 import (
 	"cmp"
@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/util/textutil"
@@ -21,46 +22,43 @@ import (
 
 // Timeline describes the lifecycle of a TrainJob and its pods.
 type Timeline struct {
-	Namespace string      `json:"namespace"`
-	Name      string      `json:"name"`
-	Start     metav1.Time `json:"startTime"`
+	Namespace string
+	Name      string
+	Start     metav1.Time
 	// End is when the TrainJob finished, or the current time if it has not finished.
-	End metav1.Time `json:"endTime"`
+	End metav1.Time
 	// Entries are in chronological order.
-	Entries []Entry `json:"entries"`
+	Entries []Entry
 	// TrainJob holds the phases of the TrainJob as a whole.
-	TrainJob Row `json:"trainJob"`
+	TrainJob Row
 	// Attempts holds the phases of the pods, ordered by attempt.
-	Attempts []Attempt `json:"attempts,omitempty"`
-	// ReadErrors contains one message for each resource that could not be read.
-	ReadErrors []string `json:"readErrors,omitempty"`
+	Attempts []Attempt
 }
 
 // Entry is a single point on a timeline.
 type Entry struct {
-	Time    metav1.Time `json:"time"`
-	Object  string      `json:"object"`
-	Message string      `json:"message"`
+	Time    metav1.Time
+	Object  string
+	Message string
 	// Warning is true for failures and warning events.
-	Warning bool `json:"warning,omitempty"`
+	Warning bool
 }
 
-// NewTimeline returns the timeline of a TrainJob up to the given time.
-func NewTimeline(o *Objects, now time.Time) *Timeline {
+// New returns the timeline of a TrainJob up to the given time. recorded holds its state transitions, oldest first, and can be empty.
+func New(o *inspect.Objects, recorded []Transition, now time.Time) *Timeline {
 	job := o.Job
 	if finished, ok := trainjob.FinishTime(job); ok {
 		now = finished
 	}
 
-	transitions := getTransitions(o)
+	transitions := completeTransitions(o, recorded)
 	t := &Timeline{
-		Namespace:  job.Namespace,
-		Name:       job.Name,
-		Start:      job.CreationTimestamp,
-		End:        metav1.NewTime(now),
-		TrainJob:   jobRow(o, transitions, now),
-		Attempts:   buildAttempts(o, transitions, now),
-		ReadErrors: o.ReadErrors,
+		Namespace: job.Namespace,
+		Name:      job.Name,
+		Start:     job.CreationTimestamp,
+		End:       metav1.NewTime(now),
+		TrainJob:  jobRow(o, transitions, now),
+		Attempts:  buildAttempts(o, transitions, now),
 	}
 
 	for _, attempt := range t.Attempts {
@@ -74,7 +72,7 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 
 	// A TrainJob can also fail without a failed pod, for example by exceeding its deadline.
 	lastAttemptFailed := len(t.Attempts) > 0 && t.Attempts[len(t.Attempts)-1].Failure != nil
-	if GetState(job) == trainer.TrainJobFailed && !lastAttemptFailed {
+	if inspect.GetState(job) == trainer.TrainJobFailed && !lastAttemptFailed {
 		t.TrainJob.Failures = append(t.TrainJob.Failures, t.End)
 	}
 
@@ -90,7 +88,7 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 		t.addJobEntries(&o.Jobs[i])
 	}
 
-	for _, pod := range SortPodsByIndex(o.Pods) {
+	for _, pod := range inspect.SortPodsByIndex(o.Pods) {
 		t.addPodEntries(pod)
 	}
 
@@ -100,7 +98,7 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 		}
 	}
 
-	for _, e := range summarizeEvents(o.Events) {
+	for _, e := range inspect.SummarizeEvents(o.Events) {
 		if e.Type == corev1.EventTypeWarning {
 			t.warn(e.Time, e.Object, e.Reason+": "+textutil.FirstLine(e.Message))
 		}
@@ -132,14 +130,11 @@ func (t *Timeline) warn(at metav1.Time, object, message string) {
 	t.add(Entry{Time: at, Object: object, Message: message, Warning: true})
 }
 
-func (t *Timeline) addTrainJobEntries(o *Objects) {
+func (t *Timeline) addTrainJobEntries(o *inspect.Objects) {
 	job := o.Job
 	status := &o.Job.Status
 	object := "trainjob/" + job.Name
 	t.note(job.CreationTimestamp, object, "created")
-	if o.Snapshot != nil {
-		t.note(o.Snapshot.CreationTimestamp, "configmap/"+o.Snapshot.Name, "runtime snapshot created")
-	}
 	if o.JobSet != nil {
 		t.note(o.JobSet.CreationTimestamp, "jobset/"+o.JobSet.Name, creationMessage(o.JobSet))
 	}
@@ -189,7 +184,7 @@ func (t *Timeline) addPodEntries(pod *corev1.Pod) {
 		t.note(at, object, "ready")
 	}
 
-	for _, s := range allContainerStatuses(pod) {
+	for _, s := range podinfo.ContainerStatuses(pod) {
 		if terminated := s.State.Terminated; terminated != nil {
 			message := fmt.Sprintf("container %q exited with code %d", s.Name, terminated.ExitCode)
 			t.add(Entry{Time: terminated.FinishedAt, Object: object, Message: message, Warning: terminated.ExitCode != 0})

@@ -1,4 +1,4 @@
-package inspect
+package timeline
 
 import (
 	"fmt"
@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 )
@@ -21,7 +22,7 @@ import (
 func timeAt(seconds int) metav1.Time { return metav1.NewTime(builders.Time(seconds)) }
 
 // makeRestartedJobObjects returns a TrainJob whose only pod failed, was replaced, and then succeeded.
-func makeRestartedJobObjects() *Objects {
+func makeRestartedJobObjects() *inspect.Objects {
 	job := builders.TrainJob("bert", builders.State(trainer.TrainJobComplete, "Done", builders.Time(90)))
 	job.CreationTimestamp = timeAt(0)
 	job.Status.StartTime, job.Status.FirstRunningTime = ptr.To(timeAt(2)), ptr.To(timeAt(10))
@@ -37,7 +38,7 @@ func makeRestartedJobObjects() *Objects {
 	job.Status.Restarts, job.Status.LastFailure = 1, &trainer.Failure{Reason: "Error", Pod: "first", Attempt: 1, Time: timeAt(45)}
 	second := pod("second", 50, 51, 55, 88, 0)
 	second.Labels[trainer.LabelAttempt] = "2"
-	return &Objects{
+	return &inspect.Objects{
 		Job:  job,
 		Pods: []corev1.Pod{second, pod("first", 3, 5, 10, 45, 1)},
 		Jobs: []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{
@@ -75,8 +76,8 @@ func TestGPUHoursOfLargeTrainJob(t *testing.T) {
 	}
 }
 
-func TestNewTimeline(t *testing.T) {
-	timeline := NewTimeline(makeRestartedJobObjects(), builders.Time(1000))
+func TestNew(t *testing.T) {
+	timeline := New(makeRestartedJobObjects(), nil, builders.Time(1000))
 	if !slices.IsSortedFunc(timeline.Entries, func(a, b Entry) int { return a.Time.Compare(b.Time.Time) }) {
 		t.Errorf("entries are not sorted by time: %+v", timeline.Entries)
 	}
@@ -136,25 +137,26 @@ func TestTimelinePhases(t *testing.T) {
 		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Time(25)))
 		o.Job.Status.StartTime, o.Job.Status.TimeSpent = new(timeAt(0)), &trainer.TimeSpent{PendingSeconds: 25}
 		o.Pods = []corev1.Pod{{ObjectMeta: o.Pods[1].ObjectMeta}}
-		expectRows(t, NewTimeline(o, builders.Time(1000)), "TrainJob: Scheduling 0-25 failed 25", "1 pod 0: Scheduling 3-25")
+		expectRows(t, New(o, nil, builders.Time(1000)), "TrainJob: Scheduling 0-25 failed 25", "1 pod 0: Scheduling 3-25")
 	})
 	t.Run("a suspension is reconstructed from the status", func(t *testing.T) {
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(75)))
 		job.Status.StartTime, job.Status.FirstRunningTime, job.Status.ResumeTime = new(timeAt(2)), new(timeAt(10)), new(timeAt(70))
 		job.Status.TimeSpent = &trainer.TimeSpent{SuspendedSeconds: 30, LastUpdateTime: timeAt(75)}
-		expectRows(t, NewTimeline(&Objects{Job: job}, builders.Time(100)),
+		expectRows(t, New(&inspect.Objects{Job: job}, nil, builders.Time(100)),
 			"TrainJob: Starting 0-10 Running 10-40 Suspended 40-70 Starting 70-75 Running 75-100")
 	})
 	t.Run("recorded transitions preserve stalls and earlier failures", func(t *testing.T) {
-		o := &Objects{Job: builders.TrainJob("a")}
+		o := &inspect.Objects{Job: builders.TrainJob("a")}
 		o.Job.Labels = map[string]string{trainer.LabelKueueQueueName: "gpus"}
 		status := &o.Job.Status
+		var recorded []Transition
 		observe := func(seconds int, state trainer.TrainJobState) {
 			if status.State != state {
 				status.State, status.LastTransitionTime = state, new(timeAt(seconds))
 			}
 			status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: timeAt(seconds)}
-			o.Transitions = append(o.Transitions, CurrentTransition(o.Job))
+			recorded = append(recorded, CurrentTransition(o.Job))
 		}
 		observe(0, trainer.TrainJobSuspended)
 		observe(10, trainer.TrainJobRunning)
@@ -166,7 +168,7 @@ func TestTimelinePhases(t *testing.T) {
 		observe(40, trainer.TrainJobPending)
 		observe(50, trainer.TrainJobRunning)
 		status.LastFailure = &trainer.Failure{Reason: "Error", Attempt: 2, Time: timeAt(59)}
-		expectRows(t, NewTimeline(o, builders.Time(60)),
+		expectRows(t, New(o, recorded, builders.Time(60)),
 			"TrainJob: Suspended 0-10 Running 10-20 Stalled 20-30 Running 30-40 Restarting 40-50 Running 50-60 failed 40 failed 59")
 	})
 }
@@ -176,7 +178,7 @@ func TestTimelineRestarts(t *testing.T) {
 		o := makeRestartedJobObjects()
 		delete(o.Pods[0].Labels, trainer.LabelAttempt)
 		o.Pods[0].Labels[trainjob.LabelRestartAttempt], o.Pods[1].Labels[trainjob.LabelRestartAttempt] = "1", "0"
-		expectRows(t, NewTimeline(o, builders.Time(1000)),
+		expectRows(t, New(o, nil, builders.Time(1000)),
 			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-55 Running 55-90 failed 45",
 			"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
 			"2 pod 0: Scheduling 50-51 Starting 51-55 Running 55-88")
@@ -187,7 +189,7 @@ func TestTimelineRestarts(t *testing.T) {
 		status := &o.Job.Status
 		status.Conditions, status.CompletionTime = nil, nil
 		status.State, status.Reason, status.LastTransitionTime = trainer.TrainJobPending, trainer.ReasonRestarting, new(timeAt(46))
-		expectRows(t, NewTimeline(o, builders.Time(70)),
+		expectRows(t, New(o, nil, builders.Time(70)),
 			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-70 failed 45",
 			"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45")
 	})
@@ -195,24 +197,24 @@ func TestTimelineRestarts(t *testing.T) {
 		o := makeRestartedJobObjects()
 		o.Job.Status.LastFailure = nil
 		o.Pods = o.Pods[1:]
-		o.Transitions = []Transition{
+		recorded := []Transition{
 			{Time: builders.Time(10), State: trainer.TrainJobRunning},
 			{Time: builders.Time(45), State: trainer.TrainJobPending, Reason: trainer.ReasonWaitingForPods},
 			{Time: builders.Time(60), State: trainer.TrainJobPending, Reason: trainer.ReasonRestarting},
 		}
-		expectRows(t, NewTimeline(o, builders.Time(90)),
+		expectRows(t, New(o, recorded, builders.Time(90)),
 			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-90", "1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45")
 	})
 	t.Run("an attempt fails before it is Running", func(t *testing.T) {
 		o := makeRestartedJobObjects()
 		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Time(0)))
-		o.Transitions = append(o.Transitions, CurrentTransition(o.Job))
+		recorded := []Transition{CurrentTransition(o.Job)}
 		o.Job.Status.Restarts, o.Job.Status.LastFailure = 1, &trainer.Failure{Pod: "first", Attempt: 1, Time: timeAt(45)}
 		for _, reason := range []string{trainer.ReasonRestarting, trainer.ReasonWaitingForPods} {
 			o.Job.Status.Reason = reason
-			o.Transitions = append(o.Transitions, CurrentTransition(o.Job))
+			recorded = append(recorded, CurrentTransition(o.Job))
 		}
-		expectRows(t, NewTimeline(o, builders.Time(54)),
+		expectRows(t, New(o, recorded, builders.Time(54)),
 			"TrainJob: Scheduling 0-5 Starting 5-45 Restarting 45-54 failed 45",
 			"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
 			"2 pod 0: Scheduling 50-51 Starting 51-54")
@@ -222,7 +224,7 @@ func TestTimelineRestarts(t *testing.T) {
 func TestTimelineClockSkew(t *testing.T) {
 	o := makeRestartedJobObjects()
 	o.Pods[0].CreationTimestamp, o.Job.Status.FirstRunningTime = timeAt(80), ptr.To(timeAt(1))
-	timeline := NewTimeline(o, builders.Time(20))
+	timeline := New(o, nil, builders.Time(20))
 	for _, row := range slices.Concat([]Row{timeline.TrainJob}, timeline.Attempts[0].Rows, timeline.Attempts[1].Rows) {
 		for i, span := range row.Spans {
 			if span.Duration() < 0 || i > 0 && span.Start.Before(&row.Spans[i-1].End) {

@@ -1,4 +1,4 @@
-package inspect
+package timeline
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/util/redact"
@@ -39,9 +40,9 @@ var Phases = []Phase{PhaseSuspended, PhaseScheduling, PhaseStarting, PhaseRestar
 
 // Span is a time interval with a single phase.
 type Span struct {
-	Phase Phase       `json:"phase"`
-	Start metav1.Time `json:"startTime"`
-	End   metav1.Time `json:"endTime"`
+	Phase Phase
+	Start metav1.Time
+	End   metav1.Time
 }
 
 // Duration returns the length of the span.
@@ -49,23 +50,23 @@ func (s Span) Duration() time.Duration { return s.End.Sub(s.Start.Time) }
 
 // Row is one row of a timeline. It holds the spans for either the whole TrainJob or a single pod in a single attempt.
 type Row struct {
-	Name  string `json:"name"`
-	Spans []Span `json:"spans"`
+	Name  string
+	Spans []Span
 	// Failures lists the times at which an attempt failed. In pod rows, it is set only for the pod that caused the failure.
-	Failures []metav1.Time `json:"failureTimes,omitempty"`
+	Failures []metav1.Time
 }
 
 // Attempt holds the pod timelines for one attempt.
 type Attempt struct {
 	// Number is 1 for the first attempt.
-	Number int32 `json:"number"`
+	Number int32
 	// Cause describes in one line why the attempt failed, or is "".
-	Cause string `json:"cause,omitempty"`
+	Cause string
 	// FailureTime is when the attempt failed, if it has a Cause.
-	FailureTime metav1.Time `json:"failureTime,omitzero"`
+	FailureTime metav1.Time
 	// Failure holds the details of the cause, if they were observed.
-	Failure *trainer.Failure `json:"failure,omitempty"`
-	Rows    []Row            `json:"rows,omitempty"`
+	Failure *trainer.Failure
+	Rows    []Row
 }
 
 // add appends a non-empty span, merging it with the previous span if it continues the same phase.
@@ -144,13 +145,13 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 
 // GPUHours returns the GPU time of the training pods, from when each was scheduled until it ended, or until now. It covers
 // only the pods in o.
-func GPUHours(o *Objects, now time.Time) float64 {
+func GPUHours(o *inspect.Objects, now time.Time) float64 {
 	if finished, ok := trainjob.FinishTime(o.Job); ok {
 		now = finished
 	}
 
 	var hours float64 // A Duration would overflow after 292 pod-years.
-	indexes := GetIndexes(o)
+	indexes := inspect.GetIndexes(o)
 	for i := range o.Pods {
 		if _, training := indexes.Get(&o.Pods[i]); training {
 			t := getPodTimes(&o.Pods[i], now)
@@ -161,12 +162,11 @@ func GPUHours(o *Objects, now time.Time) float64 {
 	return hours * float64(o.Job.Status.Resources.GPUsPerNode)
 }
 
-// getTransitions returns a TrainJob's state transitions. Any earlier transitions that were not recorded are inferred from
-// the status, which retains only the latest restart and the total time of all suspensions.
-func getTransitions(o *Objects) []Transition {
+// completeTransitions returns the recorded transitions, preceded by any earlier ones that it can infer from the status. The status
+// retains only the latest restart and the total time of all suspensions.
+func completeTransitions(o *inspect.Objects, recorded []Transition) []Transition {
 	job := o.Job
 	status := &o.Job.Status
-	recorded := o.Transitions
 	if len(recorded) == 0 {
 		current := CurrentTransition(job)
 		current.Time = cmp.Or(current.Time, job.CreationTimestamp.Time)
@@ -181,7 +181,7 @@ func getTransitions(o *Objects) []Transition {
 
 	var suspended time.Duration
 	if status.TimeSpent != nil {
-		suspended = secondsToDuration(status.TimeSpent.SuspendedSeconds)
+		suspended = inspect.SecondsToDuration(status.TimeSpent.SuspendedSeconds)
 	}
 
 	suspendedBeforeStart := suspended > 0 && !resumed.After(started)
@@ -210,7 +210,7 @@ func getTransitions(o *Objects) []Transition {
 
 	if !interrupted.IsZero() {
 		var running time.Time
-		for _, pod := range LatestPods(o.Pods) {
+		for _, pod := range inspect.LatestPods(o.Pods) {
 			running = maxTime(running, getPodTimes(pod, recorded[0].Time).started)
 		}
 		if running.After(interrupted) {
@@ -224,7 +224,7 @@ func getTransitions(o *Objects) []Transition {
 }
 
 // jobRow returns the timeline row for the TrainJob as a whole, up to the given end time.
-func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
+func jobRow(o *inspect.Objects, transitions []Transition, end time.Time) Row {
 	pods := make([]podTimes, len(o.Pods))
 	for i := range o.Pods {
 		pods[i] = getPodTimes(&o.Pods[i], end)
@@ -306,22 +306,22 @@ func (r *Row) addPending(pending, next Transition, pods []podTimes) {
 }
 
 // buildAttempts groups the pods and failures by attempt.
-func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attempt {
+func buildAttempts(o *inspect.Objects, transitions []Transition, end time.Time) []Attempt {
 	failures := map[int32]*trainer.Failure{}
-	for _, t := range append(slices.Clone(transitions), Transition{Failure: lastFailure(o.Job)}) {
+	for _, t := range append(slices.Clone(transitions), Transition{Failure: inspect.LastFailure(o.Job)}) {
 		if t.Failure != nil {
 			failures[t.Failure.Attempt] = t.Failure // Keep the latest failure, because the root cause can change as pods exit.
 		}
 	}
 
 	pods := map[int32][]*corev1.Pod{}
-	for _, pod := range SortPodsByIndex(o.Pods) {
+	for _, pod := range inspect.SortPodsByIndex(o.Pods) {
 		n := trainjob.AttemptFromLabels(pod.Labels)
 		pods[n] = append(pods[n], pod)
 	}
 
 	numbers := slices.AppendSeq(slices.Collect(maps.Keys(pods)), maps.Keys(failures))
-	records := attemptRecords(o.Job)
+	records := inspect.AttemptRecords(o.Job)
 	for _, record := range records {
 		numbers = append(numbers, record.Attempt)
 	}
@@ -329,11 +329,11 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 	slices.Sort(numbers)
 	numbers = slices.Compact(numbers)
 	var all []Attempt
-	indexes := GetIndexes(o)
+	indexes := inspect.GetIndexes(o)
 
 	for i, n := range numbers {
 		attempt := Attempt{Number: n, Failure: failures[n]}
-		failed := i+1 < len(numbers) || GetState(o.Job) == trainer.TrainJobFailed
+		failed := i+1 < len(numbers) || inspect.GetState(o.Job) == trainer.TrainJobFailed
 		if failed && o.Job.Status.State == "" { // The upstream controller does not set status.state or report root causes.
 			attempt.Failure = firstContainerFailure(pods[n], indexes)
 		}
@@ -370,16 +370,16 @@ func (a *Attempt) describe(records []trainer.AttemptRecord) {
 
 	for _, record := range records {
 		if record.Attempt == a.Number {
-			a.Cause = DescribeAttempt(record)
+			a.Cause = inspect.DescribeAttempt(record)
 			a.FailureTime = cmp.Or(a.FailureTime, record.EndTime)
 		}
 	}
 }
 
 // firstContainerFailure describes the first container that exited with a nonzero code. It returns nil if there is none.
-func firstContainerFailure(pods []*corev1.Pod, indexes Indexes) (first *trainer.Failure) {
+func firstContainerFailure(pods []*corev1.Pod, indexes inspect.Indexes) (first *trainer.Failure) {
 	for _, pod := range pods {
-		for _, s := range allContainerStatuses(pod) {
+		for _, s := range podinfo.ContainerStatuses(pod) {
 			t := s.State.Terminated
 			if t == nil || t.ExitCode == 0 {
 				continue

@@ -1,4 +1,4 @@
-package inspect
+package timeline
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/redact"
 )
@@ -37,7 +38,7 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 	status := &job.Status
 	t := Transition{
 		Time:    timeOrZero(status.LastTransitionTime),
-		State:   GetState(job),
+		State:   inspect.GetState(job),
 		Reason:  status.Reason,
 		Message: status.Message,
 	}
@@ -74,19 +75,10 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 	t.Attempt = status.Restarts + 1
 	t.Message = redact.Sanitize(t.Message)
 	if t.State != trainer.TrainJobRunning {
-		t.Failure = lastFailure(job)
+		t.Failure = inspect.LastFailure(job)
 	}
 
 	return t
-}
-
-// lastFailure returns a sanitized copy of status.lastFailure, or nil.
-func lastFailure(job *trainer.TrainJob) *trainer.Failure {
-	f := job.Status.LastFailure.DeepCopy()
-	if f != nil {
-		f.Message = redact.Sanitize(f.Message)
-	}
-	return f
 }
 
 // restartCause returns status.lastFailure if the TrainJob was restarted after it, and nil otherwise.
@@ -110,7 +102,7 @@ func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) 
 		now = finished
 	}
 	if spent := trainjob.TimeSpent(&job.Status, now); spent != nil {
-		return secondsToDuration(spent.SuspendedSeconds + spent.PendingSeconds), secondsToDuration(spent.RunningSeconds + spent.StalledSeconds)
+		return inspect.SecondsToDuration(spent.SuspendedSeconds + spent.PendingSeconds), inspect.SecondsToDuration(spent.RunningSeconds + spent.StalledSeconds)
 	}
 
 	running := firstRunningTime(job)
@@ -124,7 +116,7 @@ func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) 
 // firstRunningTime returns the time at which a TrainJob first became Running, or the zero time if it never ran.
 func firstRunningTime(job *trainer.TrainJob) time.Time {
 	status := &job.Status
-	state := GetState(job)
+	state := inspect.GetState(job)
 	isReported := status.FirstRunningTime != nil || status.TimeSpent != nil
 	isWaiting := state == trainer.TrainJobPending || state == trainer.TrainJobSuspended
 	if isReported || isWaiting {
