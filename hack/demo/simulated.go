@@ -9,6 +9,7 @@ import (
 
 	"github.com/trainjob/controller/hack/demo/story"
 	"github.com/trainjob/controller/test/util/cluster"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // simulatedTraining implements story.Training with pods that run until the demo releases them.
@@ -24,17 +25,9 @@ func (simulatedTraining) WaitForProgress(context.Context) error { return nil }
 func (s simulatedTraining) BreakGPU(ctx context.Context, pod *corev1.Pod) error {
 	pod = pod.DeepCopy()
 	pod.ResourceVersion = ""
-	pod.Status.Phase = corev1.PodFailed
-	pod.Status.Conditions = nil
-
-	container := &pod.Status.ContainerStatuses[0]
-	container.Ready = false
-	container.State = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
-		ExitCode:   1,
-		Reason:     "Error",
-		Message:    "RuntimeError: CUDA error: uncorrectable ECC error encountered",
-		FinishedAt: metav1.Now(),
-	}}
+	state := corev1.ContainerStateTerminated{ExitCode: 1, Message: "RuntimeError: CUDA error: uncorrectable ECC error encountered"}
+	podstatus.Exit(pod, pod.Spec.Containers[0].Name, state, metav1.Now())
+	podstatus.Finish(pod, metav1.Now())
 
 	_, err := s.Env.Core.CoreV1().Pods(pod.Namespace).UpdateStatus(ctx, pod, metav1.UpdateOptions{})
 

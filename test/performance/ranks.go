@@ -19,6 +19,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/workerhook"
 	"github.com/trainjob/controller/test/util/cluster"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // enlargeNodes gives the simulated nodes enough capacity for thousands of training pods. With a node for each pod, the
@@ -152,28 +153,13 @@ const tracebackFrame = `  File "/opt/conda/lib/python3.12/site-packages/torch/nn
 func (env *environment) failPod(ctx context.Context, pod *corev1.Pod, kind workerhook.Kind, summary string, exitTime metav1.Time) error {
 	header := fmt.Sprintf(`trainjob-hook/v1 {"kind": %q, "rank": %d, "time": %d}`, kind, podinfo.Index(pod)*gpusPerNode, exitTime.Unix())
 	traceback := "Traceback (most recent call last):\n" + strings.Repeat(tracebackFrame, 12) + summary
-	container := pod.Status.ContainerStatuses[0]
-	container.Ready = false
-	container.Started = new(false)
-	container.State = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
-		ExitCode:   1,
-		Reason:     "Error",
-		StartedAt:  container.State.Running.StartedAt,
-		FinishedAt: exitTime,
-		Message:    header + "\n" + summary + "\n" + traceback,
-	}}
-	status := corev1.PodStatus{Phase: corev1.PodFailed, ContainerStatuses: []corev1.ContainerStatus{container}}
-	for _, condition := range []corev1.PodConditionType{corev1.PodReady, corev1.ContainersReady} {
-		status.Conditions = append(status.Conditions, corev1.PodCondition{
-			Type:               condition,
-			Status:             corev1.ConditionFalse,
-			Reason:             "PodFailed",
-			LastTransitionTime: exitTime,
-		})
-	}
+	pod = pod.DeepCopy()
+	podstatus.Exit(pod, pod.Spec.Containers[0].Name, corev1.ContainerStateTerminated{ExitCode: 1, Message: header + "\n" + summary + "\n" + traceback}, exitTime)
+	podstatus.Finish(pod, exitTime)
+
 	patch, err := json.Marshal(map[string]any{
 		"metadata": map[string]any{"annotations": map[string]any{cluster.HoldAnnotation: nil}},
-		"status":   status,
+		"status":   pod.Status,
 	})
 	if err != nil {
 		return err

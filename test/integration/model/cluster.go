@@ -23,6 +23,7 @@ import (
 
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // labelRestartAttempt is the Job and pod label that holds the JobSet's restart count.
@@ -227,7 +228,7 @@ func (s *simulation) runGarbageCollector(ctx context.Context, random *rand.Rand)
 func (s *simulation) failUnscheduledPods() {
 	objects, _ := s.server.list(pods)
 	for _, o := range objects {
-		if pod := s.server.pod(o); pod.DeletionTimestamp != nil && pod.Spec.NodeName == "" && !isTerminal(pod) {
+		if pod := s.server.pod(o); pod.DeletionTimestamp != nil && pod.Spec.NodeName == "" && !podstatus.IsTerminal(pod) {
 			s.patch(actorGC, podKey(pod), `{"status":{"phase":"Failed"}}`)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // longRun is long enough for a rendezvous to time out, and for an attempt to reset the number of excused attempts.
@@ -103,14 +104,9 @@ func TestNodeLossBehindSidecar(t *testing.T) {
 
 		lost.recordFault(nodeLost, time.Now())
 		survivor.updateStatus(func(pod *corev1.Pod) {
-			sidecar := pod.Status.ContainerStatuses[0]
-			sidecar.Name = "sidecar"
-			pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{Name: sidecar.Name})
-
-			setTerminated(pod, 1, peerError, metav1.Now())
-			setReadiness(pod, corev1.ConditionFalse, "ContainersNotReady")
-			pod.Status.Phase = corev1.PodRunning
-			pod.Status.ContainerStatuses = append(pod.Status.ContainerStatuses, sidecar)
+			pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{Name: "sidecar"})
+			podstatus.Start(pod, *pod.Status.StartTime)
+			podstatus.Exit(pod, containerName, corev1.ContainerStateTerminated{ExitCode: 1, Message: peerError}, metav1.Now())
 		})
 
 		time.Sleep(50 * time.Second)
@@ -254,7 +250,7 @@ func TestFailingProgramIsStopped(t *testing.T) {
 				time.Sleep(longRun)
 				hung := s.pod(0)
 				hung.recordFault(podUnready, time.Now())
-				hung.updateStatus(func(pod *corev1.Pod) { setReadiness(pod, corev1.ConditionFalse, "ContainersNotReady") })
+				hung.updateStatus(setUnready)
 				s.awaitNextAttempt(hung)
 			}
 		})

@@ -6,6 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // Types of injected pod faults.
@@ -65,7 +67,7 @@ func (f *podFault) showsDisruption(pod *corev1.Pod) bool {
 		return ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0
 	}
 
-	stopped := pod.DeletionTimestamp != nil || isTerminal(pod)
+	stopped := pod.DeletionTimestamp != nil || podstatus.IsTerminal(pod)
 	_, nodeNotReady := getNodeNotReadyTime(pod)
 	marked := nodeNotReady || hasPodCondition(pod, corev1.DisruptionTarget, corev1.ConditionTrue)
 

@@ -12,6 +12,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // This file checks the guarantees of recovery. It compares the API objects with what really happened, and does not know the
@@ -232,7 +233,7 @@ func (c *checker) checkNoOverlap(h *history, created string, jobSet types.UID) {
 		pod := c.server.pod(o)
 		a := c.attempts[types.UID(pod.Labels[jobset.JobSetUIDKey])]
 		switch {
-		case a.history != h || !a.ended || a.jobSet == jobSet || isTerminal(pod):
+		case a.history != h || !a.ended || a.jobSet == jobSet || podstatus.IsTerminal(pod):
 		case isLost(pod) && time.Since(pod.DeletionTimestamp.Time) < lostAfter:
 			c.count("restarted without waiting for the grace period")
 		case isLost(pod):

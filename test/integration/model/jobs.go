@@ -17,6 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // jobState holds what the simulated Job controller knows about one Job.
@@ -150,7 +152,7 @@ func (s *simulation) deleteExcessPods(job *batchv1.Job, owned []*corev1.Pod) map
 	for _, pod := range owned {
 		index := getIndex(pod)
 		switch {
-		case isTerminal(pod):
+		case podstatus.IsTerminal(pod):
 		case pod.DeletionTimestamp != nil:
 			terminating++
 			occupied[index] = occupied[index] || waitsForTermination(job)
@@ -280,12 +282,12 @@ func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *batc
 
 	lacksNode := t.lacksNode && index == int(*job.Spec.Completions)-1
 	if t.unschedulable || lacksNode {
-		setPodCondition(pod, corev1.PodCondition{
+		podstatus.SetCondition(pod, corev1.PodCondition{
 			Type:    corev1.PodScheduled,
 			Status:  corev1.ConditionFalse,
 			Reason:  corev1.PodReasonUnschedulable,
 			Message: "0/1 nodes are available: 1 Insufficient cpu.",
-		})
+		}, metav1.Now())
 		s.create(actorJob, podKey(pod), pod)
 		if lacksNode {
 			stored := s.server.pod(s.server.get(podKey(pod)))

@@ -9,6 +9,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // checkLiveness checks the liveness invariants for every TrainJob after recoveryPeriod. After this check,
@@ -181,7 +182,7 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 func (c *checker) listUnfinishedPods(a *attempt) []*corev1.Pod {
 	var unfinished []*corev1.Pod
 	for _, o := range c.server.listLocked(pods) {
-		if pod := c.server.pod(o); types.UID(pod.Labels[jobset.JobSetUIDKey]) == a.jobSet && !isTerminal(pod) {
+		if pod := c.server.pod(o); types.UID(pod.Labels[jobset.JobSetUIDKey]) == a.jobSet && !podstatus.IsTerminal(pod) {
 			unfinished = append(unfinished, pod)
 		}
 	}

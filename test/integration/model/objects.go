@@ -15,6 +15,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // These accessors do not use pkg/trainjob, so that bugs in that package cannot mask violations.
@@ -46,10 +47,6 @@ func getIndex(pod *corev1.Pod) int {
 	return index
 }
 
-func isTerminal(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
-}
-
 func isReady(pod *corev1.Pod) bool {
 	return hasPodCondition(pod, corev1.PodReady, corev1.ConditionTrue)
 }
@@ -67,7 +64,7 @@ func getNodeNotReadyTime(pod *corev1.Pod) (at time.Time, marked bool) {
 
 // isLost reports whether the controller may stop waiting for a pod that is being deleted.
 func isLost(pod *corev1.Pod) bool {
-	if pod.DeletionTimestamp == nil || isTerminal(pod) {
+	if pod.DeletionTimestamp == nil || podstatus.IsTerminal(pod) {
 		return false
 	}
 	if at, marked := getNodeNotReadyTime(pod); marked && time.Since(at) >= nodeLostAfter {
@@ -77,7 +74,7 @@ func isLost(pod *corev1.Pod) bool {
 	return time.Since(pod.DeletionTimestamp.Time) >= lostAfter
 }
 
-func isActive(pod *corev1.Pod) bool { return !isTerminal(pod) && !isLost(pod) }
+func isActive(pod *corev1.Pod) bool { return !podstatus.IsTerminal(pod) && !isLost(pod) }
 
 // getExit returns how a pod's container has exited, or the zero value.
 func getExit(pod *corev1.Pod) corev1.ContainerStateTerminated {

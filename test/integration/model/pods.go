@@ -10,7 +10,8 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 const (
@@ -287,8 +288,7 @@ func (r *rank) injectFault(ctx context.Context, kind string, reporter *reporter)
 	case podOOMKilled:
 		r.leave()
 		r.updateStatus(func(pod *corev1.Pod) {
-			setTerminated(pod, 137, "", metav1.Now())
-			pod.Status.ContainerStatuses[0].State.Terminated.Reason = "OOMKilled"
+			setTerminated(pod, corev1.ContainerStateTerminated{ExitCode: 137, Reason: "OOMKilled"})
 		})
 	case nodeShutDown:
 		r.shutDown(ctx)
@@ -354,7 +354,9 @@ func (r *rank) terminate(ctx context.Context) {
 
 // exit reports that the container has exited.
 func (r *rank) exit(ctx context.Context, code int32, message string) {
-	r.updateStatus(func(pod *corev1.Pod) { setTerminated(pod, code, message, metav1.Now()) })
+	r.updateStatus(func(pod *corev1.Pod) {
+		setTerminated(pod, corev1.ContainerStateTerminated{ExitCode: code, Message: message})
+	})
 
 	// A drain also evicts pods that have succeeded. API timestamps cannot order events within a second.
 	if code == 0 && !r.isDeleted() && len(r.podFaults) > 0 && oneIn(r.random, 4) {
@@ -377,21 +379,14 @@ func (r *rank) confirmDeletion(ctx context.Context) {
 // reject fails the pod before its container starts.
 func (r *rank) reject(ctx context.Context) {
 	r.recordFault(podRejected, time.Now())
-	r.updateStatus(func(pod *corev1.Pod) {
-		pod.Status = corev1.PodStatus{
-			Phase:     corev1.PodFailed,
-			Reason:    "UnexpectedAdmissionError",
-			Message:   "Pod was rejected: Allocate failed due to no healthy devices present",
-			StartTime: new(metav1.Now()),
-		}
-	})
+	r.updateStatus(func(pod *corev1.Pod) { podstatus.Reject(pod, podstatus.NoHealthyDevices, metav1.Now()) })
 
 	r.confirmDeletion(ctx)
 }
 
 // evict marks the pod as disrupted and deletes it.
 func (r *rank) evict(reason, message string) {
-	modify(r.simulation, actorAdmin, r.key, func(pod *corev1.Pod) { setDisrupted(pod, reason, message) })
+	modify(r.simulation, actorAdmin, r.key, func(pod *corev1.Pod) { podstatus.MarkDisrupted(pod, reason, message, metav1.Now()) })
 	r.delete(actorAdmin, r.key, deleteBackground)
 }
 
@@ -401,7 +396,6 @@ func (r *rank) drain() { r.evict("EvictionByEvictionAPI", "Eviction API: evictin
 // shutDown simulates a graceful node shutdown. The kubelet marks the pod only after its container has exited, and does not
 // delete it.
 func (r *rank) shutDown(ctx context.Context) {
-	const message = "Pod was terminated in response to imminent node shutdown."
 	exitedAt := metav1.Now()
 	code := r.exitCodeOnSIGTERM()
 	r.leave()
@@ -411,12 +405,8 @@ func (r *rank) shutDown(ctx context.Context) {
 	}
 
 	r.updateStatus(func(pod *corev1.Pod) {
-		setTerminated(pod, code, "", exitedAt)
-		setDisrupted(pod, corev1.PodReasonTerminationByKubelet, message)
-		if code != 0 {
-			pod.Status.Reason = "Terminated"
-			pod.Status.Message = message
-		}
+		setTerminated(pod, corev1.ContainerStateTerminated{ExitCode: code, FinishedAt: exitedAt})
+		podstatus.MarkKilled(pod, podstatus.NodeShutdown, metav1.Now())
 	})
 
 	r.confirmDeletion(ctx)
@@ -442,7 +432,7 @@ func (r *rank) loseNode(ctx context.Context) {
 
 func (r *rank) markNodeNotReady() {
 	modify(r.simulation, actorNode, r.key, func(pod *corev1.Pod) {
-		setPodCondition(pod, corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse})
+		podstatus.SetCondition(pod, corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse}, metav1.Now())
 	})
 }
 
@@ -456,7 +446,7 @@ func (r *rank) expireToleration() {
 func (r *rank) deleteNode(ctx context.Context) {
 	modify(r.simulation, actorNode, r.key, func(pod *corev1.Pod) {
 		pod.Status.Phase = corev1.PodFailed
-		setDisrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists")
+		podstatus.MarkDisrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists", metav1.Now())
 	})
 	r.confirmDeletion(ctx)
 }
@@ -465,59 +455,12 @@ func (r *rank) updateStatus(mutate func(*corev1.Pod)) {
 	modify(r.simulation, actorKubelet, r.key, mutate)
 }
 
-func setRunning(pod *corev1.Pod) {
-	pod.Status.Phase = corev1.PodRunning
-	pod.Status.StartTime = new(metav1.Now())
-	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{
-		Name:  containerName,
-		State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}},
-	}}
-	setReadiness(pod, corev1.ConditionTrue, "")
-}
+func setRunning(pod *corev1.Pod) { podstatus.Start(pod, metav1.Now()) }
 
-func setTerminated(pod *corev1.Pod, code int32, message string, at metav1.Time) {
-	exit := &corev1.ContainerStateTerminated{ExitCode: code, Reason: "Error", Message: message, FinishedAt: at}
-	exit.StartedAt = ptr.Deref(pod.Status.StartTime, metav1.Time{})
-	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: containerName, State: corev1.ContainerState{Terminated: exit}}}
-	if code == 0 {
-		exit.Reason = "Completed"
-		pod.Status.Phase = corev1.PodSucceeded
-		setReadiness(pod, corev1.ConditionFalse, "PodCompleted")
-		return
-	}
+func setUnready(pod *corev1.Pod) { podstatus.FailReadinessProbe(pod, containerName, metav1.Now()) }
 
-	pod.Status.Phase = corev1.PodFailed
-	setReadiness(pod, corev1.ConditionFalse, "PodFailed")
-}
-
-func setReadiness(pod *corev1.Pod, status corev1.ConditionStatus, reason string) {
-	setPodCondition(pod, corev1.PodCondition{Type: corev1.PodReady, Status: status, Reason: reason})
-	setPodCondition(pod, corev1.PodCondition{Type: corev1.ContainersReady, Status: status, Reason: reason})
-	for i := range pod.Status.ContainerStatuses {
-		pod.Status.ContainerStatuses[i].Ready = status == corev1.ConditionTrue
-	}
-}
-
-func setDisrupted(pod *corev1.Pod, reason, message string) {
-	setPodCondition(pod, corev1.PodCondition{
-		Type:    corev1.DisruptionTarget,
-		Status:  corev1.ConditionTrue,
-		Reason:  reason,
-		Message: message,
-	})
-}
-
-func setPodCondition(pod *corev1.Pod, condition corev1.PodCondition) {
-	condition.LastTransitionTime = metav1.Now()
-	i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == condition.Type })
-	if i < 0 {
-		pod.Status.Conditions = append(pod.Status.Conditions, condition)
-		return
-	}
-
-	if old := pod.Status.Conditions[i]; old.Status == condition.Status {
-		condition.LastTransitionTime = old.LastTransitionTime
-	}
-
-	pod.Status.Conditions[i] = condition
+// setTerminated reports the exit of the container and the terminal phase in one update.
+func setTerminated(pod *corev1.Pod, state corev1.ContainerStateTerminated) {
+	podstatus.Exit(pod, containerName, state, metav1.Now())
+	podstatus.Finish(pod, metav1.Now())
 }

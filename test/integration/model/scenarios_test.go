@@ -258,7 +258,8 @@ func TestReplacementFailsAtOnce(t *testing.T) {
 		first := s.pod(0)
 		first.recordFault(podCrashed, time.Now())
 		first.updateStatus(func(pod *corev1.Pod) {
-			setTerminated(pod, exitCodeCrash, programError, metav1.NewTime(time.Now().Add(4*time.Second)))
+			finished := metav1.NewTime(time.Now().Add(4 * time.Second))
+			setTerminated(pod, corev1.ContainerStateTerminated{ExitCode: exitCodeCrash, Message: programError, FinishedAt: finished})
 		})
 
 		time.Sleep(3 * time.Second)
@@ -379,7 +380,7 @@ func TestSuspendAndResumeWithinOneSecond(t *testing.T) {
 		pod := s.pod(0)
 		s.patch(actorUser, scriptedJob, harness.SuspendPatch)
 		s.settle()
-		pod.updateStatus(func(pod *corev1.Pod) { setTerminated(pod, 143, "", metav1.Now()) })
+		pod.updateStatus(func(pod *corev1.Pod) { setTerminated(pod, corev1.ContainerStateTerminated{ExitCode: 143}) })
 		s.patch(actorUser, scriptedJob, harness.ResumePatch)
 		s.settle()
 

@@ -14,6 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // reactionTime is long enough for every simulated client to react to a change, and to the other clients' reactions.
@@ -176,7 +177,7 @@ func (s *script) awaitNextAttempt(pod *rank) {
 		s.server.mu.Unlock()
 
 		for _, r := range ranks {
-			if current := r.current(); current != nil && r.isDeleted() && !isTerminal(current) {
+			if current := r.current(); current != nil && r.isDeleted() && !podstatus.IsTerminal(current) {
 				r.exit(s.ctx, 143, "")
 			}
 		}

@@ -18,6 +18,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // Resources supported by the server.
@@ -359,7 +361,7 @@ func (s *server) delete(actor string, k key, options metav1.DeleteOptions) error
 	// Like the API server, reset deletionTimestamp if a later request ends the grace period.
 	grace := int64(0)
 	if k.resource == pods && options.GracePeriodSeconds == nil {
-		if pod := s.pod(before); pod.Spec.NodeName != "" && !isTerminal(pod) {
+		if pod := s.pod(before); pod.Spec.NodeName != "" && !podstatus.IsTerminal(pod) {
 			grace = *pod.Spec.TerminationGracePeriodSeconds
 		}
 	}

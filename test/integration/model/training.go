@@ -19,6 +19,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 const (
@@ -164,7 +165,7 @@ func (r *rank) hang(ctx context.Context, kind string, reporter *reporter) {
 	reporter.next = never
 	r.recordFault(kind, reporter.last)
 	if kind == podUnready {
-		r.updateStatus(func(pod *corev1.Pod) { setReadiness(pod, corev1.ConditionFalse, "ContainersNotReady") })
+		r.updateStatus(setUnready)
 	}
 	r.wg.Go(func() { r.waitForStop(ctx, kind, getProgressDeadline(job)) })
 }
@@ -186,7 +187,7 @@ func (r *rank) waitForStop(ctx context.Context, kind string, deadline time.Durat
 	defer r.server.mu.Unlock()
 
 	job := r.checker.getOwningTrainJob(r.pod)
-	if job == nil || getOutcome(job) != "" || isTerminal(r.server.pod(r.server.objects[r.key])) {
+	if job == nil || getOutcome(job) != "" || podstatus.IsTerminal(r.server.pod(r.server.objects[r.key])) {
 		return
 	}
 

@@ -29,6 +29,7 @@ import (
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 const (
@@ -206,7 +207,7 @@ func tolerateUnreachable(runtime *trainer.ClusterTrainingRuntime, d time.Duratio
 
 // isLost reports whether a pod was lost at the given time.
 func isLost(pod *corev1.Pod, at time.Time) bool {
-	if pod.DeletionTimestamp == nil || isTerminal(pod) {
+	if pod.DeletionTimestamp == nil || podstatus.IsTerminal(pod) {
 		return false
 	}
 
@@ -261,7 +262,7 @@ func (h *podHistory) record(pod *corev1.Pod, change func(*podRecord)) {
 		return
 	}
 	for _, old := range records {
-		stopped := old.gone || isTerminal(old.Pod) || isLost(old.Pod, pod.CreationTimestamp.Time)
+		stopped := old.gone || podstatus.IsTerminal(old.Pod) || isLost(old.Pod, pod.CreationTimestamp.Time)
 		if attemptLabel(old.Pod) < attemptLabel(pod) && !stopped {
 			h.overlaps[pod.Namespace] = append(h.overlaps[pod.Namespace], fmt.Sprintf("%s was created before %s stopped", pod.Name, old.Name))
 		}

@@ -18,6 +18,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 func TestLastFailure(t *testing.T) {
@@ -109,7 +110,7 @@ func TestCrashLoop(t *testing.T) {
 		f := newFixture(t, bundledRuntime(t, torchRuntime, withTrainerDefaults))
 		_, pods := f.waitForAttempt(1)
 		kubelet.updateStatus(pods[1], func(pod *corev1.Pod) {
-			container := containerStatus(pod, mainContainer)
+			container := podstatus.Container(pod, mainContainer)
 			container.Ready = false
 			container.RestartCount = 2
 			container.State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
@@ -119,7 +120,7 @@ func TestCrashLoop(t *testing.T) {
 				Message:    traceback,
 				FinishedAt: metav1.Now(),
 			}
-			setReadiness(pod)
+			podstatus.UpdateReadiness(pod, nodeTime(pod))
 		})
 		status := f.waitFor("a status message that reports the crash loop", func(s *trainer.TrainJobStatus) bool {
 			return containsAll(s.Message, []string{"(" + exception + ") and is crash looping", describePod(pods[1])})
@@ -144,7 +145,7 @@ func TestNodePressureInEveryAttempt(t *testing.T) {
 	var pods []*corev1.Pod
 	for attempt := int32(1); attempt <= 3; attempt++ {
 		_, pods = f.waitForAttempt(attempt)
-		kubelet.kill(pods[1], exit{code: 137}, &nodePressure)
+		kubelet.kill(pods[1], exit{code: 137}, &podstatus.NodePressure)
 	}
 	status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, "The node was low on resource: memory")
 	expectFailure(t, status, trainer.CategoryError, trainer.FailureEvicted, pods[1])

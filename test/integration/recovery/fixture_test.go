@@ -21,6 +21,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 const (
@@ -158,8 +159,8 @@ func selectTrainingPods(pods []*corev1.Pod, match func(*corev1.Pod) bool) []*cor
 
 // isTraining reports whether a pod's main container is running and can reach the other ranks.
 func isTraining(pod *corev1.Pod) bool {
-	main := containerStatus(pod, mainContainer)
-	return main != nil && isRunning(*main) && pod.DeletionTimestamp == nil && !kubelet.isDisconnected(pod.Spec.NodeName)
+	main := podstatus.Container(pod, mainContainer)
+	return main != nil && podstatus.IsRunning(*main) && pod.DeletionTimestamp == nil && !kubelet.isDisconnected(pod.Spec.NodeName)
 }
 
 // waitUntil waits until condition returns true.
@@ -370,10 +371,7 @@ func (f fixture) evict(pod *corev1.Pod, e exit) {
 
 // setNotReady simulates a failing readiness probe.
 func setNotReady(pod *corev1.Pod) {
-	kubelet.updateStatus(pod, func(pod *corev1.Pod) {
-		containerStatus(pod, mainContainer).Ready = false
-		setReadiness(pod)
-	})
+	kubelet.updateStatus(pod, func(pod *corev1.Pod) { podstatus.FailReadinessProbe(pod, mainContainer, nodeTime(pod)) })
 }
 
 func hasJobCondition(job *batchv1.Job, conditionType batchv1.JobConditionType) bool {

@@ -17,8 +17,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // mainContainer is the name of the training container in all runtimes.
@@ -43,41 +44,12 @@ type exit struct {
 	reportAfter chan struct{}
 }
 
-// kubeletKill describes why the kubelet stops a pod on its own initiative.
-type kubeletKill struct {
-	reason  string
-	message string
-}
-
-// The reasons and messages are those of the kubelet's node shutdown manager and eviction manager.
-var (
-	nodeShutdown = kubeletKill{reason: "Terminated", message: "Pod was terminated in response to imminent node shutdown."}
-	nodePressure = kubeletKill{
-		reason: "Evicted",
-		message: "The node was low on resource: memory. Threshold quantity: 100Mi, available: 61848Ki. " +
-			"Container node was using 15Gi, request is 1Gi, has larger consumption of memory. ",
-	}
-)
-
-// The reasons for which the kubelet rejects a pod.
-var (
-	noHealthyDevices = kubeletKill{
-		reason: "UnexpectedAdmissionError",
-		message: "Pod was rejected: Allocate failed due to no healthy devices present; " +
-			"cannot allocate unhealthy devices nvidia.com/gpu, which is unexpected",
-	}
-	outOfCPU = kubeletKill{
-		reason:  "OutOfcpu",
-		message: "Pod was rejected: Node didn't have enough resource: cpu, requested: 8000, used: 8000, capacity: 8000",
-	}
-)
-
 // behavior customizes how the kubelet starts the pods of a namespace.
 type behavior struct {
 	// rejects reports whether the kubelet rejects a pod at admission.
 	rejects func(*corev1.Pod) bool
-	// rejection defaults to noHealthyDevices.
-	rejection kubeletKill
+	// rejection defaults to podstatus.NoHealthyDevices.
+	rejection podstatus.Cause
 	// clockOffsets specifies, by completion index, how far the clock of a pod's node is ahead.
 	clockOffsets map[string]time.Duration
 	// imagePulled, if set, keeps the pods Pending until it is closed.
@@ -178,11 +150,7 @@ func (k *simulatedKubelet) start(pod *corev1.Pod) {
 	b := k.behavior(pod.Namespace)
 	if b.rejects != nil && b.rejects(pod) {
 		k.updateStatus(pod, func(pod *corev1.Pod) {
-			pod.Status.Phase = corev1.PodFailed
-			pod.Status.StartTime = new(nodeTime(pod))
-			rejection := cmp.Or(b.rejection, noHealthyDevices)
-			pod.Status.Reason = rejection.reason
-			pod.Status.Message = rejection.message
+			podstatus.Reject(pod, cmp.Or(b.rejection, podstatus.NoHealthyDevices), nodeTime(pod))
 		})
 		return
 	}
@@ -195,23 +163,9 @@ func (k *simulatedKubelet) start(pod *corev1.Pod) {
 		if pod.DeletionTimestamp != nil {
 			return
 		}
-		pod.Status.Phase = corev1.PodRunning
-		pod.Status.StartTime = new(nodeTime(pod))
 		pod.Status.PodIP = fmt.Sprintf("10.244.%d.%d", ip/250, ip%250+1)
 		pod.Status.PodIPs = []corev1.PodIP{{IP: pod.Status.PodIP}}
-		for _, c := range pod.Spec.InitContainers {
-			status := runningStatus(pod, c)
-			if ptr.Deref(c.RestartPolicy, "") != corev1.ContainerRestartPolicyAlways {
-				setTerminated(pod, &status, exit{}, nodeTime(pod))
-				status.Ready = true
-			}
-			pod.Status.InitContainerStatuses = append(pod.Status.InitContainerStatuses, status)
-		}
-		for _, c := range pod.Spec.Containers {
-			pod.Status.ContainerStatuses = append(pod.Status.ContainerStatuses, runningStatus(pod, c))
-		}
-		setCondition(pod, corev1.PodCondition{Type: corev1.PodInitialized, Status: corev1.ConditionTrue})
-		setReadiness(pod)
+		podstatus.Start(pod, nodeTime(pod))
 	})
 
 	switch {
@@ -242,35 +196,25 @@ func (k *simulatedKubelet) terminate(pod *corev1.Pod) {
 
 // kill stops all containers of a pod. If cause is set, the kubelet adds the DisruptionTarget condition together with the
 // terminal phase, two seconds after it reported the containers.
-func (k *simulatedKubelet) kill(pod *corev1.Pod, e exit, cause *kubeletKill) {
+func (k *simulatedKubelet) kill(pod *corev1.Pod, e exit, cause *podstatus.Cause) {
 	w := k.worker(pod)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	finished := w.waitForExit(pod, e)
 	k.updateStatus(pod, func(pod *corev1.Pod) {
-		for i := range pod.Status.ContainerStatuses {
-			setTerminated(pod, &pod.Status.ContainerStatuses[i], e, finished)
+		for _, c := range pod.Spec.Containers {
+			reportExit(pod, c.Name, e, finished)
 		}
-		setReadiness(pod)
 	})
 	if cause != nil {
 		time.Sleep(2 * time.Second)
 	}
 
 	k.updateStatus(pod, func(pod *corev1.Pod) {
-		setTerminalPhase(pod)
-		if cause == nil {
-			return
-		}
-		setCondition(pod, corev1.PodCondition{
-			Type:    corev1.DisruptionTarget,
-			Status:  corev1.ConditionTrue,
-			Reason:  corev1.PodReasonTerminationByKubelet,
-			Message: cause.message,
-		})
-		if pod.Status.Phase == corev1.PodFailed {
-			pod.Status.Reason, pod.Status.Message = cause.reason, cause.message
+		podstatus.Finish(pod, nodeTime(pod))
+		if cause != nil {
+			podstatus.MarkKilled(pod, *cause, nodeTime(pod))
 		}
 	})
 }
@@ -282,25 +226,15 @@ func (k *simulatedKubelet) exitContainer(pod *corev1.Pod, container string, e ex
 	defer w.mu.Unlock()
 
 	finished := w.waitForExit(pod, e)
-	k.updateStatus(pod, func(pod *corev1.Pod) {
-		if status := containerStatus(pod, container); status != nil {
-			setTerminated(pod, status, e, finished)
-			setReadiness(pod)
-		}
-	})
+	k.updateStatus(pod, func(pod *corev1.Pod) { reportExit(pod, container, e, finished) })
 
 	k.updateStatus(pod, func(pod *corev1.Pod) {
 		restarts := e.code != 0 && pod.Spec.RestartPolicy == corev1.RestartPolicyOnFailure && pod.DeletionTimestamp == nil
 		switch {
 		case restarts:
-			status := containerStatus(pod, container)
-			status.LastTerminationState = status.State
-			status.State = corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: nodeTime(pod)}}
-			status.RestartCount++
-			status.Ready, status.Started = true, new(true)
-			setReadiness(pod)
-		case !slices.ContainsFunc(pod.Status.ContainerStatuses, isRunning):
-			setTerminalPhase(pod)
+			podstatus.Restart(pod, container, nodeTime(pod))
+		case !slices.ContainsFunc(pod.Status.ContainerStatuses, podstatus.IsRunning):
+			podstatus.Finish(pod, nodeTime(pod))
 		}
 	})
 }
@@ -324,7 +258,7 @@ func (k *simulatedKubelet) updateStatus(pod *corev1.Pod, change func(*corev1.Pod
 	backoff.Steps = 20
 	k.check(retry.RetryOnConflict(backoff, func() error {
 		current, err := pods.Get(k.ctx, pod.Name, metav1.GetOptions{})
-		if err != nil || isTerminal(current) {
+		if err != nil || podstatus.IsTerminal(current) {
 			return err
 		}
 		change(current)
@@ -339,38 +273,14 @@ func nodeTime(pod *corev1.Pod) metav1.Time {
 	return metav1.NewTime(time.Now().Add(offset))
 }
 
-func runningStatus(pod *corev1.Pod, c corev1.Container) corev1.ContainerStatus {
-	return corev1.ContainerStatus{
-		Name:    c.Name,
-		Image:   c.Image,
-		Ready:   true,
-		Started: new(true),
-		State:   corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: nodeTime(pod)}},
-	}
-}
-
-// setTerminated marks a container as terminated if it is running.
-func setTerminated(pod *corev1.Pod, status *corev1.ContainerStatus, e exit, finished metav1.Time) {
-	if !isRunning(*status) {
-		return
-	}
-	state := &corev1.ContainerStateTerminated{
-		ExitCode:   e.code,
-		Reason:     e.reason,
-		StartedAt:  status.State.Running.StartedAt,
-		FinishedAt: finished,
-	}
+// reportExit marks a container as terminated if it is running.
+func reportExit(pod *corev1.Pod, container string, e exit, finished metav1.Time) {
+	state := corev1.ContainerStateTerminated{ExitCode: e.code, Reason: e.reason, FinishedAt: finished}
 	if e.runTime > 0 {
 		state.StartedAt = metav1.NewTime(finished.Add(-e.runTime))
 	}
-	switch {
-	case e.code == 0:
-		state.Reason = "Completed"
-	case e.reason == "":
-		state.Reason = "Error"
-	}
 	for _, c := range pod.Spec.Containers {
-		if c.Name == status.Name && c.TerminationMessagePolicy == corev1.TerminationMessageFallbackToLogsOnError && e.code != 0 {
+		if c.Name == container && c.TerminationMessagePolicy == corev1.TerminationMessageFallbackToLogsOnError && e.code != 0 {
 			state.Message = e.log
 		}
 	}
@@ -379,71 +289,8 @@ func setTerminated(pod *corev1.Pod, status *corev1.ContainerStatus, e exit, fini
 		header := fmt.Sprintf(`trainjob-hook/v1 {"kind": "Exception", "rank": %s, "time": %d}`, rank, finished.Unix())
 		state.Message = header + "\n" + e.exception
 	}
-	status.State = corev1.ContainerState{Terminated: state}
-	status.Ready, status.Started = false, new(false)
-}
 
-// setTerminalPhase stops the sidecars, whose exit codes do not affect the phase, and finishes the pod.
-func setTerminalPhase(pod *corev1.Pod) {
-	for i := range pod.Status.InitContainerStatuses {
-		setTerminated(pod, &pod.Status.InitContainerStatuses[i], exit{code: 143}, nodeTime(pod))
-	}
-	failed := func(s corev1.ContainerStatus) bool {
-		return s.State.Terminated == nil || s.State.Terminated.ExitCode != 0
-	}
-	pod.Status.Phase = corev1.PodSucceeded
-	if len(pod.Status.ContainerStatuses) == 0 || slices.ContainsFunc(pod.Status.ContainerStatuses, failed) {
-		pod.Status.Phase = corev1.PodFailed
-	}
-	setReadiness(pod)
-}
-
-// setReadiness derives the Ready and ContainersReady conditions from the phase and the containers.
-func setReadiness(pod *corev1.Pod) {
-	condition := corev1.PodCondition{Status: corev1.ConditionFalse}
-	switch {
-	case pod.Status.Phase == corev1.PodSucceeded:
-		condition.Reason = "PodCompleted"
-	case pod.Status.Phase == corev1.PodFailed:
-		condition.Reason = "PodFailed"
-	case pod.Status.Phase == corev1.PodPending,
-		slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return !s.Ready }):
-		condition.Reason = "ContainersNotReady"
-	default:
-		condition.Status = corev1.ConditionTrue
-	}
-	for _, condition.Type = range []corev1.PodConditionType{corev1.PodReady, corev1.ContainersReady} {
-		setCondition(pod, condition)
-	}
-}
-
-func setCondition(pod *corev1.Pod, condition corev1.PodCondition) {
-	condition.LastTransitionTime = nodeTime(pod)
-	i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == condition.Type })
-	if i < 0 {
-		pod.Status.Conditions = append(pod.Status.Conditions, condition)
-		return
-	}
-	if old := pod.Status.Conditions[i]; old.Status == condition.Status {
-		condition.LastTransitionTime = old.LastTransitionTime
-	}
-	pod.Status.Conditions[i] = condition
-}
-
-// containerStatus returns the status of a container, or nil if the pod has not started.
-func containerStatus(pod *corev1.Pod, name string) *corev1.ContainerStatus {
-	for i := range pod.Status.ContainerStatuses {
-		if pod.Status.ContainerStatuses[i].Name == name {
-			return &pod.Status.ContainerStatuses[i]
-		}
-	}
-	return nil
-}
-
-func isRunning(status corev1.ContainerStatus) bool { return status.State.Running != nil }
-
-func isTerminal(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+	podstatus.Exit(pod, container, state, nodeTime(pod))
 }
 
 func isInitializer(replicatedJob string) bool {

@@ -18,6 +18,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 func patchNode(t *testing.T, name, patch string, subresources ...string) {
@@ -151,7 +152,7 @@ func TestOneRejectionInFullCluster(t *testing.T) {
 	var hasRejected atomic.Bool
 	f := newEmptyFixture(t, behavior{
 		rejects:   func(pod *corev1.Pod) bool { return pod.Spec.NodeName == nodes[0] && !hasRejected.Swap(true) },
-		rejection: outOfCPU,
+		rejection: podstatus.OutOfCPU,
 	})
 	f.createTrainJob(runtime, withBackoffLimit(0))
 

@@ -18,6 +18,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // Evictions are not counted, but a loop of them slows down.
@@ -154,7 +155,7 @@ func TestDisruptionWhileControllerIsDown(t *testing.T) {
 	evicted.evict(evictedPods[1], exit{code: 143})
 	var kills sync.WaitGroup
 	for _, pod := range shutDownPods {
-		kills.Go(func() { kubelet.kill(pod, exit{}, &nodeShutdown) })
+		kills.Go(func() { kubelet.kill(pod, exit{}, &podstatus.NodeShutdown) })
 	}
 	kills.Wait()
 	evicted.waitForDeleted(evictedPods...)

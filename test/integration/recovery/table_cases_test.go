@@ -12,6 +12,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // shape is a row of TestFailureTable: a runtime, and the rank that the event affects.
@@ -93,27 +94,27 @@ var (
 	}
 	shutdown0 = &event{
 		name:     "shutdown exit 0",
-		inject:   killedByKubelet(nodeShutdown),
+		inject:   killedByKubelet(podstatus.NodeShutdown),
 		category: trainer.CategoryDisruption,
 		reason:   trainer.FailureNodeShutdown,
 	}
 	shutdown143 = &event{
 		name:     "shutdown exit 143",
 		exit:     exit{code: 143},
-		inject:   killedByKubelet(nodeShutdown),
+		inject:   killedByKubelet(podstatus.NodeShutdown),
 		category: trainer.CategoryDisruption,
 		reason:   trainer.FailureNodeShutdown,
 	}
 	pressure0 = &event{
 		name:     "pressure exit 0",
-		inject:   killedByKubelet(nodePressure),
+		inject:   killedByKubelet(podstatus.NodePressure),
 		category: trainer.CategoryError,
 		reason:   trainer.FailureEvicted,
 	}
 	pressure137 = &event{
 		name:     "pressure exit 137",
 		exit:     exit{code: 137, reportDelay: 3 * time.Second},
-		inject:   killedByKubelet(nodePressure),
+		inject:   killedByKubelet(podstatus.NodePressure),
 		category: trainer.CategoryError,
 		reason:   trainer.FailureEvicted,
 	}
@@ -153,7 +154,7 @@ func exitByItself(_ fixture, victim *corev1.Pod, e exit) {
 	kubelet.exitContainer(victim, mainContainer, e)
 }
 
-func killedByKubelet(cause kubeletKill) func(fixture, *corev1.Pod, exit) {
+func killedByKubelet(cause podstatus.Cause) func(fixture, *corev1.Pod, exit) {
 	return func(_ fixture, victim *corev1.Pod, e exit) { kubelet.kill(victim, e, &cause) }
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // trainingTime is how long all ranks must run together after the event for training to finish.
@@ -345,8 +346,8 @@ func isStuck(pod *corev1.Pod) bool {
 	if kubelet.isDisconnected(pod.Spec.NodeName) {
 		return isLost(pod, time.Now())
 	}
-	main, helper := containerStatus(pod, mainContainer), containerStatus(pod, helperContainer)
-	if helper == nil || !isRunning(*helper) || pod.DeletionTimestamp != nil {
+	main, helper := podstatus.Container(pod, mainContainer), podstatus.Container(pod, helperContainer)
+	if helper == nil || !podstatus.IsRunning(*helper) || pod.DeletionTimestamp != nil {
 		return false
 	}
 	return main.State.Terminated != nil && time.Since(main.State.Terminated.FinishedAt.Time) > lostAfter
