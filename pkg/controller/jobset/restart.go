@@ -136,7 +136,7 @@ func (c *Controller) confirmPreviousAttemptStopped(ctx context.Context, o *obser
 	return nil
 }
 
-// deleteEndedJobSet deletes the JobSet of an attempt that the status has counted.
+// deleteEndedJobSet deletes the JobSet of an attempt whose end the status has recorded.
 func (c *Controller) deleteEndedJobSet(ctx context.Context, js *jobset.JobSet) error {
 	err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Delete(ctx, js.Name, backgroundDeletion(js.UID))
 	if err != nil && !apierrors.IsNotFound(err) {

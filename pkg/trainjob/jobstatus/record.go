@@ -40,6 +40,9 @@ func recordAttempt(current, next *trainer.TrainJobStatus, observed Observed, now
 		Index:     cause.Index,
 		Node:      cause.Node,
 	}
+	if applied {
+		record.Rule = decision.Rule
+	}
 	if cause.MultipleRanks {
 		record.Rank = nil
 	}

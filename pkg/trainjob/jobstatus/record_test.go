@@ -29,12 +29,14 @@ func TestAttemptRecord(t *testing.T) {
 	job.Status.Training = &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(5)}
 	observed := restartAfter(1, trainer.CategoryDisruption)
 	observed.Decision.LastFailure.Reason = trainer.FailureEvicted
+	observed.Decision.Rule = "Disrupted"
 
 	expectEqual(t, "attempts", []trainer.AttemptRecord{{
 		Attempt:   1,
 		StartTime: *timeAt(1),
 		ReadyTime: timeAt(5),
 		EndTime:   *timeAt(60),
+		Rule:      "Disrupted",
 		Category:  trainer.CategoryDisruption,
 		Reason:    trainer.FailureEvicted,
 		Message:   "Pod 1 was evicted from node n",

@@ -31,31 +31,35 @@ const (
 type result int
 
 const (
-	notCounted result = iota
+	// neverCounted does not use a retry, however often it happens.
+	neverCounted result = iota
 	// excused is not counted up to maxExcusedAttempts. An attempt that runs for stableAfter resets that number.
 	excused
 	// doubtful is like excused, but never resets the number, because the program may fail in the same way every time.
 	doubtful
+	// counted uses one of the retries of backoffLimit.
 	counted
 	// stopped fails the TrainJob without using its retries.
 	stopped
 )
 
-// rule is a row of the table in docs/reference/recovery.md.
+// rule is a row of the table in docs/reference/recovery.md. Its name is recorded in status.attempts.
 type rule struct {
 	name   string
 	result result
 }
 
 var (
-	ruleElasticError         = rule{name: "ErrorAfterDisruption", result: doubtful}
-	ruleDisrupted            = rule{name: "Disrupted", result: notCounted}
+	ruleElasticError         = rule{name: "ElasticError", result: doubtful}
+	ruleDisrupted            = rule{name: "Disrupted", result: neverCounted}
 	ruleDeleted              = rule{name: "Deleted", result: excused}
 	ruleNodeFault            = rule{name: "NodeFault", result: excused}
 	ruleSuspected            = rule{name: "Suspected", result: doubtful}
-	rulePreflightRescheduled = rule{name: "PreflightRescheduled", result: notCounted}
+	rulePreflightRescheduled = rule{name: "PreflightRescheduled", result: neverCounted}
 	rulePreflightStopped     = rule{name: "PreflightStopped", result: stopped}
 	ruleFailed               = rule{name: "Failed", result: counted}
+	// ruleUnschedulable is applied by restartWithoutExclusions, because no pod has failed.
+	ruleUnschedulable = rule{name: "Unschedulable", result: neverCounted}
 )
 
 // matchRule returns the first rule that applies to an attempt that has ended. faults are its node faults.

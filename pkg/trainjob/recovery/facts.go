@@ -17,7 +17,7 @@ func collectFacts(a *attempt) trainer.AttemptFacts {
 	facts := a.recordedFacts()
 
 	for _, pod := range filter(a.versions, a.isCurrent) {
-		if isMarked(pod.Failure) {
+		if isConfirmedDisruption(pod.Failure) {
 			facts.Disrupted = true
 		}
 		if failedByItself(pod) && a.isTraining(pod) {
@@ -180,7 +180,8 @@ func findAwaitedPod(a *attempt) *podinfo.Pod {
 	})
 }
 
-// failedByItself reports whether a pod has exited with an error, or was rejected or evicted by its kubelet.
+// failedByItself reports whether a pod has failed without being disrupted: it has exited with an error, even a peer error, or was
+// rejected or evicted by its kubelet. isOwnError is stricter.
 func failedByItself(pod *podinfo.Pod) bool { return pod.Failure != nil && !isDisruption(pod.Failure) }
 
 func isDisruption(f *trainer.Failure) bool { return f.Category == trainer.CategoryDisruption }
@@ -190,10 +191,11 @@ func isDeletion(f *trainer.Failure) bool {
 	return isDisruption(f) && f.Reason == trainer.FailureDeleted
 }
 
-// isMarked reports whether Kubernetes has marked a pod as evicted, preempted, shut down or on an unreachable node.
-func isMarked(f *trainer.Failure) bool { return isDisruption(f) && !isDeletion(f) }
+// isConfirmedDisruption reports whether Kubernetes has marked a pod as evicted, preempted, shut down or on an unreachable node.
+func isConfirmedDisruption(f *trainer.Failure) bool { return isDisruption(f) && !isDeletion(f) }
 
-// isOwnError reports whether a missing peer cannot have caused a failure. f may be nil.
+// isOwnError reports whether a pod's status shows that a missing peer cannot have caused its failure. The error in a log is not
+// used, because the log parser cannot recognize every peer error. f may be nil.
 func isOwnError(f *trainer.Failure) bool {
 	return f != nil && (trainjob.IsOwnError(f) || f.Reason == trainer.FailureStartError)
 }

@@ -116,5 +116,5 @@ func restartWithoutExclusions(a *attempt) Decision {
 		exclusionTimeout.Minutes(), strings.Join(trainjob.ExcludedNodes(&a.history), ", "))
 	cause := newFailure(a, trainer.CategoryUnschedulable, reason, textutil.FirstLine(message))
 
-	return Decision{Action: ActionRestart, Rule: reason, LastFailure: &cause, Recovery: history}
+	return Decision{Action: ActionRestart, Rule: ruleUnschedulable.name, LastFailure: &cause, Recovery: history}
 }

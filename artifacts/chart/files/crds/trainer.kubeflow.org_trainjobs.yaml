@@ -3885,6 +3885,12 @@ spec:
                         as in status.lastFailure.
                       maxLength: 128
                       type: string
+                    rule:
+                      description: |-
+                        rule names the rule that determined counted, such as Disrupted or Failed. It considers all pods, so it can differ
+                        from what the root cause suggests. It is unset if a deadline prevented the restart.
+                      maxLength: 128
+                      type: string
                     startTime:
                       description: startTime is when the attempt's JobSet was created
                         or last resumed.
@@ -4392,8 +4398,9 @@ spec:
                         maxLength: 253
                         type: string
                       ownError:
-                        description: ownError is true if a pod had an error that a
-                          missing peer cannot cause, such as an out-of-memory kill.
+                        description: |-
+                          ownError is true if a pod had an error that a missing peer cannot cause, such as an out-of-memory kill. An error
+                          that only a log shows does not set it.
                         type: boolean
                       suspected:
                         description: suspected is true if a training pod failed after

@@ -12,7 +12,8 @@ import (
 // with apply.
 //
 // AttemptFacts determine whether an attempt has ended, and whether it counts toward backoffLimit. They outlast the pods
-// that showed them, and only change from false to true.
+// that showed them, and only change from false to true. What is known only at the end of an attempt, such as a lost pod,
+// is not stored here.
 type AttemptFactsApplyConfiguration struct {
 	// jobSetUID is the UID of the attempt's JobSet.
 	JobSetUID *types.UID `json:"jobSetUID,omitempty"`
@@ -24,7 +25,8 @@ type AttemptFactsApplyConfiguration struct {
 	Failed *bool `json:"failed,omitempty"`
 	// deleted is true if a training pod was deleted before any training pod had failed by itself.
 	Deleted *bool `json:"deleted,omitempty"`
-	// ownError is true if a pod had an error that a missing peer cannot cause, such as an out-of-memory kill.
+	// ownError is true if a pod had an error that a missing peer cannot cause, such as an out-of-memory kill. An error
+	// that only a log shows does not set it.
 	OwnError *bool `json:"ownError,omitempty"`
 	// suspected is true if a training pod failed after waiting at least a minute for another one to start.
 	Suspected *bool `json:"suspected,omitempty"`

@@ -24,6 +24,9 @@ type AttemptRecordApplyConfiguration struct {
 	EndTime *v1.Time `json:"endTime,omitempty"`
 	// counted is true if the attempt counts toward backoffLimit.
 	Counted *bool `json:"counted,omitempty"`
+	// rule names the rule that determined counted, such as Disrupted or Failed. It considers all pods, so it can differ
+	// from what the root cause suggests. It is unset if a deadline prevented the restart.
+	Rule *string `json:"rule,omitempty"`
 	// category classifies the root cause.
 	Category *trainerv1alpha1.FailureCategory `json:"category,omitempty"`
 	// reason is the CamelCase reason of the root cause, as in status.lastFailure.
@@ -81,6 +84,14 @@ func (b *AttemptRecordApplyConfiguration) WithEndTime(value v1.Time) *AttemptRec
 // If called multiple times, the Counted field is set to the value of the last call.
 func (b *AttemptRecordApplyConfiguration) WithCounted(value bool) *AttemptRecordApplyConfiguration {
 	b.Counted = &value
+	return b
+}
+
+// WithRule sets the Rule field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Rule field is set to the value of the last call.
+func (b *AttemptRecordApplyConfiguration) WithRule(value string) *AttemptRecordApplyConfiguration {
+	b.Rule = &value
 	return b
 }
 
