@@ -194,8 +194,8 @@ func isDeletion(f *trainer.Failure) bool {
 // isConfirmedDisruption reports whether Kubernetes has marked a pod as evicted, preempted, shut down or on an unreachable node.
 func isConfirmedDisruption(f *trainer.Failure) bool { return isDisruption(f) && !isDeletion(f) }
 
-// isOwnError reports whether a pod's status shows that a missing peer cannot have caused its failure. The error in a log is not
-// used, because the log parser cannot recognize every peer error. f may be nil.
+// isOwnError reports whether a pod's status shows that a missing peer cannot have caused its failure. It ignores logs, which the
+// controller reads only for a few pods and may fail to read. f may be nil.
 func isOwnError(f *trainer.Failure) bool {
 	return f != nil && (trainjob.IsOwnError(f) || f.Reason == trainer.FailureStartError)
 }

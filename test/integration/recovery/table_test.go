@@ -167,8 +167,8 @@ func (c *cell) testWithLimit() {
 	} else {
 		expectAvoidedNodes(t, status)
 	}
-	if len(status.Attempts) != 1 || status.Attempts[0].Reason != c.event.reason {
-		t.Errorf("got attempts %+v, want one with reason %s", status.Attempts, c.event.reason)
+	if len(status.Attempts) != 1 || status.Attempts[0].Reason != c.event.reason || status.Attempts[0].Rule == "" {
+		t.Errorf("got attempts %+v, want one with a rule and reason %s", status.Attempts, c.event.reason)
 	}
 	if !t.Failed() {
 		c.waitForWarning(controller.EventRestarted, status.Attempts[0].Message, victim.Spec.NodeName, "attempt 2")
