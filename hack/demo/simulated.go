@@ -21,6 +21,8 @@ func (s simulatedTraining) Submit(ctx context.Context) error {
 
 func (simulatedTraining) WaitForProgress(context.Context) error { return nil }
 
+func (simulatedTraining) CopyResults(context.Context) error { return nil }
+
 // BreakGPU writes the status that a kubelet would report.
 func (s simulatedTraining) BreakGPU(ctx context.Context, pod *corev1.Pod) error {
 	pod = pod.DeepCopy()

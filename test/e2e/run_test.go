@@ -159,19 +159,9 @@ func testRunPreflight(t *testing.T) {
 	p.waitForPreflight(report.Pass, "Passed")
 }
 
-const hostClaim = `
-{apiVersion: v1, kind: PersistentVolume, metadata: {name: %[1]s-%[2]s}, spec: {
-  accessModes: [ReadWriteMany], capacity: {storage: 1Gi}, hostPath: {path: %[3]q}, claimRef: {namespace: %[1]s, name: %[2]s}}}
----
-{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: %[2]s, namespace: %[1]s}, spec: {
-  accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}, volumeName: %[1]s-%[2]s}}
-`
-
 // createHostClaim creates a claim for a directory of the host.
 func (s *scenario) createHostClaim(claim, path string) {
-	dir := s.t.TempDir()
-	plugin.WriteFile(s.t, dir, "claim.yaml", fmt.Sprintf(hostClaim, s.namespace, claim, path))
-	env.Kubectl(s.t, "create", "-f", dir)
+	harness.Must(s.t, testbed.CreateHostClaim(s.t.Context(), env, s.namespace, claim, path))
 }
 
 // restrictedJob runs as a user who has neither a name nor a home, on a read-only root file system.

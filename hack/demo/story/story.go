@@ -34,6 +34,8 @@ type Training interface {
 	BreakGPU(ctx context.Context, pod *corev1.Pod) error
 	// Finish lets the training succeed.
 	Finish(ctx context.Context) error
+	// CopyResults copies the model of the finished TrainJob, if it has one.
+	CopyResults(ctx context.Context) error
 }
 
 // Run follows one TrainJob from its submission to its deletion. It restores the runtime and the nodes before it returns.
@@ -121,6 +123,9 @@ func (d *Demo) finish(ctx context.Context, training Training) error {
 
 	Heading("The user finds out what happened")
 	if err := d.Shell(ctx, "kubectl trainjob status "+TrainJob); err != nil {
+		return err
+	}
+	if err := training.CopyResults(ctx); err != nil {
 		return err
 	}
 

@@ -22,6 +22,9 @@ import (
 	"github.com/trainjob/controller/test/util/nodes"
 )
 
+// claim is the name of the PersistentVolumeClaim that has the working directory.
+const claim = "results"
+
 func main() {
 	ctx := context.Background()
 	build := func() error {
@@ -53,11 +56,14 @@ func run(ctx context.Context, environment nodes.Environment) error {
 		return err
 	}
 
-	shared := filepath.Join(environment.Dir, "shared")
-	if err := os.Mkdir(shared, 0o755); err != nil {
+	claimDir := filepath.Join(environment.Dir, claim)
+	if err := os.Mkdir(claimDir, 0o755); err != nil {
 		return err
 	}
-	if _, err := env.Trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, newRuntime(shared), metav1.CreateOptions{}); err != nil {
+	if err := testbed.CreateHostClaim(ctx, env, story.Namespace, claim, claimDir); err != nil {
+		return err
+	}
+	if _, err := env.Trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, newRuntime(claimDir), metav1.CreateOptions{}); err != nil {
 		return err
 	}
 
@@ -67,13 +73,14 @@ func run(ctx context.Context, environment nodes.Environment) error {
 	}
 
 	return demo.Run(ctx, &realTraining{
-		Demo:   demo,
-		shared: shared,
-		logs:   testbed.FollowLogs(ctx, env.Core.CoreV1().Pods(story.Namespace)),
+		Demo:      demo,
+		workdir:   filepath.Join(claimDir, story.TrainJob),
+		downloads: environment.Dir,
+		logs:      testbed.FollowLogs(ctx, env.Core.CoreV1().Pods(story.Namespace)),
 	})
 }
 
-// newRuntime returns the bundled runtime with this machine's PyTorch, and with a directory that all pods share.
+// newRuntime returns the bundled runtime with this machine's PyTorch. The testbed's runtimes need a directory that all pods share.
 func newRuntime(shared string) *trainer.ClusterTrainingRuntime {
 	_, spec := testbed.Example("torch")
 	testbed.MountShared(&spec, shared)
@@ -83,17 +90,18 @@ func newRuntime(shared string) *trainer.ClusterTrainingRuntime {
 	return &trainer.ClusterTrainingRuntime{ObjectMeta: metav1.ObjectMeta{Name: story.Runtime}, Spec: spec}
 }
 
-// realTraining implements story.Training. It requests a fault from the script by creating a file in the shared directory.
+// realTraining implements story.Training. It requests a fault from the script by creating a file in its working directory.
 type realTraining struct {
 	*story.Demo
-	shared    string
+	workdir   string
+	downloads string
 	logs      *testbed.Logs
 	linesRead int
 }
 
 func (r *realTraining) Submit(ctx context.Context) error {
 	return r.Shell(ctx, "cd hack/demo/train/digits && kubectl trainjob run -d --name "+story.TrainJob+
-		" --nodes 2 --processes 2 --progress-deadline 30s --ttl 20s -- train.py")
+		" --nodes 2 --processes 2 --workdir "+claim+" --progress-deadline 30s --ttl 1m -- train.py")
 }
 
 func (r *realTraining) WaitForProgress(ctx context.Context) error {
@@ -120,11 +128,15 @@ func (r *realTraining) printNextLine(ctx context.Context, prefix string) error {
 }
 
 func (r *realTraining) BreakGPU(context.Context, *corev1.Pod) error {
-	return os.WriteFile(filepath.Join(r.shared, "ecc"), nil, 0o644)
+	return os.WriteFile(filepath.Join(r.workdir, "ecc"), nil, 0o644)
 }
 
 func (r *realTraining) Finish(context.Context) error {
 	story.Heading("One rank hangs, which does use a retry. The next attempt finishes the training")
 
-	return os.WriteFile(filepath.Join(r.shared, "hang"), nil, 0o644)
+	return os.WriteFile(filepath.Join(r.workdir, "hang"), nil, 0o644)
+}
+
+func (r *realTraining) CopyResults(ctx context.Context) error {
+	return r.Shell(ctx, "cd "+r.downloads+" && kubectl trainjob cp "+story.TrainJob+":model.pt .")
 }

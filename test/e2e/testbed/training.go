@@ -118,6 +118,37 @@ func MountShared(spec *trainer.TrainingRuntimeSpec, dir string) {
 	}
 }
 
+// CreateHostClaim creates a ReadWriteMany claim for a directory of the host.
+func CreateHostClaim(ctx context.Context, env *harness.Env, namespace, name, dir string) error {
+	modes := []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany}
+	size := corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
+
+	volume := &corev1.PersistentVolume{
+		ObjectMeta: metav1.ObjectMeta{Name: namespace + "-" + name},
+		Spec: corev1.PersistentVolumeSpec{
+			AccessModes:            modes,
+			Capacity:               size,
+			ClaimRef:               &corev1.ObjectReference{Namespace: namespace, Name: name},
+			PersistentVolumeSource: corev1.PersistentVolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: dir}},
+		},
+	}
+	if _, err := env.Core.CoreV1().PersistentVolumes().Create(ctx, volume, metav1.CreateOptions{}); err != nil {
+		return err
+	}
+
+	claim := &corev1.PersistentVolumeClaim{
+		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Spec: corev1.PersistentVolumeClaimSpec{
+			AccessModes: modes,
+			Resources:   corev1.VolumeResourceRequirements{Requests: size},
+			VolumeName:  volume.Name,
+		},
+	}
+	_, err := env.Core.CoreV1().PersistentVolumeClaims(namespace).Create(ctx, claim, metav1.CreateOptions{})
+
+	return err
+}
+
 // AddInitializer makes the last replicated job of a runtime wait for a dataset initializer that runs a shell command.
 func AddInitializer(spec *trainer.TrainingRuntimeSpec, command string) {
 	const step = trainer.StepDatasetInitializer

@@ -8,15 +8,14 @@ import torch.distributed as dist
 from sklearn.datasets import load_digits
 
 EPOCHS = 40
-SHARED = Path("/shared")
-CHECKPOINT = SHARED / "model.pt"
+CHECKPOINT = Path("model.pt")
 
 
 def is_requested(fault):
     """Reports, once and only in the last rank, that the demo has requested a fault."""
-    if dist.get_rank() < dist.get_world_size() - 1 or not (SHARED / fault).exists():
+    if dist.get_rank() < dist.get_world_size() - 1 or not Path(fault).exists():
         return False
-    (SHARED / fault).unlink()
+    Path(fault).unlink()
     return True
 
 
@@ -60,8 +59,8 @@ def main():
 
         accuracy = (model(images[test]).argmax(1) == labels[test]).float().mean().item()
         if dist.get_rank() == 0:
-            torch.save({"model": model.state_dict(), "epoch": epoch}, SHARED / "model.tmp")
-            (SHARED / "model.tmp").replace(CHECKPOINT)
+            torch.save({"model": model.state_dict(), "epoch": epoch}, "model.tmp")
+            Path("model.tmp").replace(CHECKPOINT)
             print(f"epoch {epoch}/{EPOCHS} accuracy {accuracy:.3f}")
         time.sleep(0.5)  # Leave time for the faults.
 
