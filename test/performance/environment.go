@@ -51,7 +51,7 @@ func (b *bench) setupEnvironment(ctx context.Context, options cluster.Options) (
 
 func (b *bench) newEnvironment(ctx context.Context, options cluster.Options) (*environment, error) {
 	options.JobSetCRD, options.AuditLog = true, true
-	options.Pinned = true // The prebuilt control plane does not stream lists.
+	options.StreamingLists = true
 	options.SourceDir = harness.SourceDir()
 	if options.CRDDirs == nil {
 		options.CRDDirs = []string{filepath.Join(options.SourceDir, "artifacts", "crds")}
