@@ -84,8 +84,9 @@ verify: ## Verify generated files, the architecture and formatting.
 	hack/verify-pytorch-version.sh
 
 .PHONY: lint
-lint: ## Run golangci-lint, actionlint and Ruff. The first run takes a few minutes.
+lint: ## Run golangci-lint, deadcode, actionlint and Ruff. The first run takes a few minutes.
 	GOGC=200 hack/tool.sh golangci-lint run ./...
+	hack/verify-deadcode.sh
 	hack/tool.sh actionlint
 	hack/python-lint.sh
 
