@@ -1,8 +1,6 @@
 package render
 
 import (
-	"strings"
-
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
@@ -71,11 +69,6 @@ func (o *Objects) EnableProgressReporting(job *trainer.TrainJob, server string) 
 // CABundleConfigMapName returns the name of the ConfigMap that holds the progress server's CA bundle for a
 // TrainJob.
 func CABundleConfigMapName(job string) string { return job + caConfigMapSuffix }
-
-// TrainJobForCABundleConfigMap is the inverse of CABundleConfigMapName. It returns false if name lacks the expected suffix.
-func TrainJobForCABundleConfigMap(name string) (string, bool) {
-	return strings.CutSuffix(name, caConfigMapSuffix)
-}
 
 // CABundleConfigMap returns the ConfigMap that holds the given PEM CA bundle for a TrainJob.
 func CABundleConfigMap(job *trainer.TrainJob, pem string) *corev1.ConfigMap {

@@ -143,8 +143,7 @@ func TestProgressReportingWithoutTrainerJob(t *testing.T) {
 func TestCABundleConfigMap(t *testing.T) {
 	job := builders.TrainJob("a")
 	cm := CABundleConfigMap(job, "PEM")
-	if name, found := TrainJobForCABundleConfigMap(cm.Name); !found || name != "a" ||
-		cm.OwnerReferences[0].UID != job.UID || cm.Data["ca.crt"] != "PEM" {
-		t.Errorf("got TrainJob name %q (found: %t) and ConfigMap %+v, want a CA bundle owned by TrainJob a", name, found, cm)
+	if cm.Name != "a-tls-config" || cm.OwnerReferences[0].UID != job.UID || cm.Data["ca.crt"] != "PEM" {
+		t.Errorf("got ConfigMap %+v, want a CA bundle owned by TrainJob a", cm)
 	}
 }
