@@ -13,7 +13,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 trap 'exit 130' INT
 
 # These packages and their tests start no goroutines, so the race detector would only slow them down.
-pure_packages='/pkg/(cli/(launch|stacks)|convert|errortext|history/timeline|inspect|preflight/report|render|runtimesnapshot|trainjob|util/(logtail|redact|textutil|untrusted)|validation)(/|$)'
+pure_packages='/pkg/(cli/(launch|stacks)|convert|errortext|history/timeline|inspect|preflight/report|render|runtimesnapshot|trainjob|util/(logtail|redact|textutil|untrusted)|validation)(/|$)|/trainerv23$'
 
 # The slowest packages come first, to reduce the total run time.
 integration_packages=(./test/integration/{faults,recovery,controller,stack,webhook,clients,security,process,migration,progress,api})
@@ -117,7 +117,7 @@ suite_unit() {
   # The integration tests enable this only in the processes under test, because it is slow with their own large caches.
   if ! is_long; then export KUBE_CACHE_MUTATION_DETECTOR=true; fi
 
-  all=$(go list ./apis/... ./cmd/... ./pkg/... ./test/integration/model)
+  all=$(go list ./apis/... ./cmd/... ./pkg/... ./test/integration/model ./test/util/trainerv23)
   read -ra pure <<<"$(grep -E "$pure_packages" <<<"$all" | paste -sd ' ' -)"
   read -ra others <<<"$(grep -vE "$pure_packages" <<<"$all" | paste -sd ' ' -)"
   go_test "${flags[@]}" "${pure[@]}"
@@ -188,7 +188,7 @@ suite_install() {
 
 suite_harness() {
   build_cluster
-  integration_test ./test/e2e/trainer ./test/util/{builders,cluster,harness,rbac,sdk,slurm,trainerv23}/...
+  integration_test ./test/e2e/trainer ./test/util/{builders,cluster,harness,rbac,sdk,slurm}/...
   go_test -count 1 ./hack/demo -commands
 }
 

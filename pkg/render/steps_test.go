@@ -1,12 +1,18 @@
 package render
 
 import (
+	"reflect"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	"sigs.k8s.io/randfill"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
@@ -229,5 +235,20 @@ func TestNumProcPerNodeUsesMergedResources(t *testing.T) {
 	got := trainerPod(t, mustRender(t, job, runtime)).Containers[0].Env[1]
 	if diff := cmp.Diff(corev1.EnvVar{Name: "PET_NPROC_PER_NODE", Value: "auto"}, got); diff != "" {
 		t.Errorf("unexpected env (-want +got):\n%s", diff)
+	}
+}
+
+// A field of spec.trainer must not be ignored silently if the runtime has no trainer job.
+func TestEveryTrainerFieldIsForbiddenWithoutTrainerJob(t *testing.T) {
+	overrides := &trainer.Trainer{}
+	randfill.NewWithSeed(1).NilChance(0).NumElements(1, 1).Funcs(func(s *string, _ randfill.Continue) { *s = "value" }).Fill(overrides)
+	errs := forbidTrainerOverrides(&jobset.JobSetSpec{}, overrides)
+
+	for f := range reflect.TypeFor[trainer.Trainer]().Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		isForbidden := slices.ContainsFunc(errs, func(err *field.Error) bool { return err.Field == "spec.trainer."+name })
+		if !isForbidden && name != "numNodes" { // numNodes does not configure the container.
+			t.Errorf("spec.trainer.%s is ignored: add it to forbidTrainerOverrides", name)
+		}
 	}
 }

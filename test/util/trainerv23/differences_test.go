@@ -15,7 +15,7 @@ import (
 // The generated table is written to docPath between the begin and end markers.
 const (
 	docPath     = "../../../docs/reference/compatibility.md"
-	beginMarker = "<!-- BEGIN GENERATED TABLE. Run go test ./test/util/trainerv23 -update to update. -->\n"
+	beginMarker = "<!-- BEGIN GENERATED TABLE. Run make generate to update. -->\n"
 	endMarker   = "<!-- END GENERATED TABLE -->"
 )
 
@@ -162,6 +162,10 @@ func TestSchemaDifferences(t *testing.T) {
 	rows := make([][]difference, len(differences))
 	for _, d := range found {
 		i := slices.IndexFunc(differences, func(i intendedDifference) bool { return i.covers(d) })
+		if i < 0 && d.constraint == "new" {
+			t.Errorf("Trainer lacks the field %s: explain it in the differences list of this file, and run make generate", d.path)
+			continue
+		}
 		if i < 0 {
 			t.Errorf("%s: %s = %q, want %q as in Trainer's schema; update the schema or add an entry to the differences list",
 				d.path, d.constraint, d.ours, d.theirs)
