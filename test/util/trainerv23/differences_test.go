@@ -103,7 +103,7 @@ var differences = []intendedDifference{
 		"State, reason, message, timestamps, node count, runtime snapshot, failures, restarts and enforced limits."},
 
 	{[]string{"TrainingRuntime.spec.runPolicy"}, "new",
-		"Default time limits and backoff limit for TrainJobs that do not set their own. Trainer is discussing this for a later version."},
+		"Default time limits and backoff limit for TrainJobs that do not set their own. Trainer's revised KEP-2899 adds it for the deadline and the TTL."},
 	{[]string{"TrainingRuntime.spec"}, "rules",
 		"Requires one trainer job, one replica per initializer, and a subdomain that is a valid Service name. Otherwise no TrainJob could run."},
 	{[]string{"TrainingRuntime.spec.mlPolicy.flux.numProcPerNode"}, "min rules",
