@@ -71,7 +71,6 @@ generate-docs: ## Regenerate the reference pages in docs/reference.
 .PHONY: generate-chart
 generate-chart: ## Copy the shared manifests into the Helm chart and regenerate its README.
 	hack/update-chart.sh
-	hack/update-reference.sh
 
 .PHONY: verify
 verify: ## Verify generated files, the architecture and formatting.
