@@ -236,8 +236,7 @@ plugin: check-version ## Build the kubectl plugin archives and the krew manifest
 
 ##@ Release
 
-# Commit to release, and the controller image to use in install.yaml.
-REF ?= HEAD
+# The controller image to use in install.yaml.
 IMAGE ?= trainjob-controller
 
 .PHONY: check-release
@@ -247,17 +246,17 @@ check-release: check-version
 .PHONY: release
 release: check-release ## Build a release into bin/release/VERSION. Set VERSION and IMAGE. See docs/development/releasing.md.
 	rm -rf 'bin/release/$(VERSION)'
-	IMAGE='$(IMAGE)' CYCLONEDX='$(CYCLONEDX)' hack/release.sh '$(VERSION)' 'bin/release/$(VERSION)' '$(REF)'
+	IMAGE='$(IMAGE)' CYCLONEDX='$(CYCLONEDX)' hack/release.sh '$(VERSION)' 'bin/release/$(VERSION)'
 
 # Go build cache for verify-release. Defaults to an empty one, so that everything is recompiled.
 CHECK_GOCACHE ?=
 
 .PHONY: verify-release
-verify-release: check-release ## Rebuild a release from scratch and verify that it is identical. Use the same VERSION, REF and IMAGE.
+verify-release: check-release ## Rebuild a release from scratch and verify that it is identical. Use the same VERSION and IMAGE.
 	@[[ -e 'bin/release/$(VERSION)/SHA256SUMS' ]] || { echo "bin/release/$(VERSION)/SHA256SUMS not found: run make release VERSION=$(VERSION), or download the published file" >&2; exit 1; }
 	rm -rf 'bin/release/$(VERSION).rebuild'
 	new=$$(mktemp -d) && trap 'rm -rf "$$new"' EXIT && cache='$(CHECK_GOCACHE)' && GOCACHE="$${cache:-$$new}" IMAGE='$(IMAGE)' CYCLONEDX='$(CYCLONEDX)' \
-	  hack/release.sh '$(VERSION)' 'bin/release/$(VERSION).rebuild' '$(REF)'
+	  hack/release.sh '$(VERSION)' 'bin/release/$(VERSION).rebuild'
 	diff 'bin/release/$(VERSION)/SHA256SUMS' 'bin/release/$(VERSION).rebuild/SHA256SUMS'
 	cd 'bin/release/$(VERSION)' && sha256sum --check --quiet --ignore-missing SHA256SUMS
 	@echo "The release is reproducible."

@@ -3,7 +3,7 @@
 # The build runs on a temporary copy of the commit, so uncommitted changes have no effect. It is reproducible
 # for a given commit, version and Go toolchain.
 #
-# Usage: hack/release.sh VERSION OUT [COMMIT]
+# Usage: hack/release.sh VERSION OUT
 #
 # Environment variables:
 #   IMAGE              controller image in install.yaml and the chart (default: trainjob-controller)
@@ -11,10 +11,10 @@
 #   CYCLONEDX          SBOM generator, as module@version
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-: "${1:?usage: hack/release.sh VERSION OUT [COMMIT]}" "${2:?usage: hack/release.sh VERSION OUT [COMMIT]}" "${CYCLONEDX:?}"
+: "${1:?usage: hack/release.sh VERSION OUT}" "${2:?usage: hack/release.sh VERSION OUT}" "${CYCLONEDX:?}"
 version=$1 image=${IMAGE:-trainjob-controller}
 platforms=${RELEASE_PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64}
-commit=$(git rev-parse --verify "${3:-HEAD}^{commit}")
+commit=$(git rev-parse --verify HEAD)
 epoch=$(git log -1 --format=%ct "$commit")
 mkdir -p "$2"
 out=$(cd "$2" && pwd)
