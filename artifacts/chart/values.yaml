@@ -37,7 +37,7 @@ extraVolumes: []
 # -- Additional volume mounts for the controller container.
 extraVolumeMounts: []
 
-# -- Controller resources. The default requests suit 10,000 TrainJobs, and the memory limit 30,000.
+# -- Controller resources. The default memory limit fits 10,000 TrainJobs with eight pods each.
 # `GOMEMLIMIT` is set to 90% of the memory limit, unless `extraEnv` sets it.
 # @default -- requests 100m and 256Mi, limits 2 CPUs and 512Mi
 resources:

@@ -86,7 +86,7 @@ spec:
           periodSeconds: 5
           timeoutSeconds: 5
           failureThreshold: 2
-        # Sized for 10,000 TrainJobs and 7 new ones per second. The memory limit allows for 30,000.
+        # The memory limit fits 10,000 TrainJobs with eight pods each. See docs/admin/deployment.md.
         # See docs/admin/deployment.md for sizing.
         resources:
           requests:
