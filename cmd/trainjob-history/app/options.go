@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -121,7 +122,12 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.StringVar(&o.Proxy.GroupHeader, "requestheader-group-header", o.Proxy.GroupHeader,
 		"Request header in which the front proxy passes the user's groups, one group per header value.")
 
-	logsapi.AddFlags(o.Logs, sections.FlagSet("logs"))
+	fs = sections.FlagSet("logs")
+	logsapi.AddFlags(o.Logs, fs)
+	fs.VisitAll(func(f *pflag.Flag) { // alpha flags require a feature gate that is not exposed
+		f.Hidden = strings.HasSuffix(f.Name, "-split-stream") || strings.HasSuffix(f.Name, "-info-buffer-size")
+	})
+
 	global := sections.FlagSet("global")
 	globalflag.AddGlobalFlags(global, name, logs.SkipLoggingConfigurationFlags())
 
