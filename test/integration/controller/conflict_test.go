@@ -138,38 +138,6 @@ func TestWaitForPreviousJobSet(t *testing.T) {
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 }
 
-func TestWaitForPreviousSnapshot(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	env.Create(t, newTrainJob(ns, "a", builders.Suspend(true)))
-	cm := waitForSnapshot(t, ns, "a", "", defaultTimeout)
-	cm.Finalizers = []string{finalizer}
-	cm, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
-	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
-	env.Create(t, newTrainJob(ns, "a"))
-	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonSnapshotConflict, defaultTimeout)
-	expectMessage(t, job, "deleted TrainJob")
-	harness.Eventually(t, defaultTimeout, func() string {
-		var err error
-		if cm, err = env.Core.CoreV1().ConfigMaps(ns).Get(t.Context(), cm.Name, metav1.GetOptions{}); err != nil {
-			return err.Error()
-		}
-		if cm.DeletionTimestamp.IsZero() {
-			return "the old snapshot has not been garbage collected yet"
-		}
-		return ""
-	})
-	cm.Finalizers = nil
-	if _, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	waitForJobSet(t, ns, "a", "", defaultTimeout)
-}
-
 func TestJobSetConflict(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)

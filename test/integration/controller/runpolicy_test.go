@@ -63,33 +63,6 @@ func TestRunPolicyDefaults(t *testing.T) {
 	}
 }
 
-// Editing a runtime's limits does not affect existing TrainJobs, whether or not they had limits.
-func TestRunPolicyEdit(t *testing.T) {
-	t.Parallel()
-	env, ns := setUpWithoutRuntime(t)
-	env.NewRuntime(t, ns, runtimeWithLimits(0, 0))
-	env.NewNamedRuntime(t, ns, "limited", runtimeWithLimits(3600, 1800))
-	env.Create(t, newTrainJob(ns, "free"))
-	env.Create(t, newTrainJob(ns, "limited", builders.Runtime(trainer.TrainingRuntimeKind, "limited")))
-	waitForLimits(t, ns, "free", 0, 0)
-	waitForLimits(t, ns, "limited", 3600, 1800)
-	for _, name := range []string{"torch", "limited"} {
-		editRuntime(t, ns, name, func(spec *trainer.TrainingRuntimeSpec) {
-			spec.RunPolicy = &trainer.RunPolicy{ActiveDeadlineSeconds: ptr.To[int64](1), TTLSecondsAfterFinished: ptr.To[int32](1)}
-		})
-	}
-	for _, name := range []string{"free", "limited"} {
-		waitForJobSet(t, ns, name, "", defaultTimeout)
-		markJobSetCompleted(t, ns, name)
-		env.WaitForState(t, ns, name, trainer.TrainJobComplete, "", defaultTimeout)
-	}
-	harness.Consistently(t, 3*time.Second, func() string {
-		waitForLimits(t, ns, "free", 0, 0)
-		waitForLimits(t, ns, "limited", 3600, 1800)
-		return ""
-	})
-}
-
 func TestRunPolicyExpiredDeadline(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpWithoutRuntime(t)

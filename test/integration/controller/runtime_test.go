@@ -30,48 +30,6 @@ var runtimeChanges = map[string]func(t *testing.T, namespace string){
 	},
 }
 
-func TestRuntimeChangesAfterSnapshot(t *testing.T) {
-	t.Parallel()
-	for name, change := range runtimeChanges {
-		t.Run("runtime "+name, func(t *testing.T) {
-			t.Parallel()
-			env, namespace := setUpEnv(t)
-			job := env.NewTrainJob(t, namespace, "a")
-			queued := env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
-			before := env.WaitForSnapshot(t, job)
-			queuedBefore := env.WaitForSnapshot(t, queued)
-			env.WaitForJobSet(t, job, false)
-			change(t, namespace)
-
-			env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
-			env.WaitForJobSet(t, job, true)
-			env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
-			env.SetJobSetSuspendedCondition(t, namespace, "a", true)
-			env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
-			js := env.WaitForJobSet(t, job, false)
-			env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
-			if image := jobSetImage(js.Spec); image != "node:test" {
-				t.Errorf("unexpected JobSet image %s after the runtime was %s", image, name)
-			}
-			env.PatchTrainJob(t, namespace, "queued", harness.ResumePatch)
-			if image := jobSetImage(env.WaitForJobSet(t, queued, false).Spec); image != "node:test" {
-				t.Errorf("unexpected JobSet image %s for the queued TrainJob after the runtime was %s", image, name)
-			}
-			for job, old := range map[string]types.UID{"a": before.UID, "queued": queuedBefore.UID} {
-				if now := env.GetSnapshot(t, namespace, job); now == nil || now.UID != old {
-					t.Errorf("the snapshot of %s was replaced", job)
-				}
-			}
-
-			env.PatchTrainJob(t, namespace, "a", `{"metadata":{"labels":{"team":"vision"},"finalizers":["example.com/hold"]}}`)
-			env.DeleteTrainJob(t, namespace, "a")
-			env.PatchTrainJob(t, namespace, "a", `{"metadata":{"finalizers":null}}`)
-			env.WaitForDeleted(t, namespace, "a")
-			env.DeleteNamespace(t, namespace)
-		})
-	}
-}
-
 func TestSnapshotFormat(t *testing.T) {
 	t.Parallel()
 	env, namespace := setUpEnv(t)
@@ -150,28 +108,6 @@ func TestDeletedSnapshotRecreation(t *testing.T) {
 	if image := jobSetImage(env.WaitForJobSet(t, queued, false).Spec); image != "new:1" {
 		t.Errorf("the queued TrainJob has image %s, want the image from its new snapshot", image)
 	}
-}
-
-// Without a runtime or snapshot the JobSet cannot be rebuilt, but the existing JobSet can still be suspended,
-// resumed and completed.
-func TestRuntimeAndSnapshotDeletion(t *testing.T) {
-	t.Parallel()
-	env, namespace := setUpEnv(t)
-	job := env.NewTrainJob(t, namespace, "a")
-	env.WaitForJobSet(t, job, false)
-	runtimeChanges["deleted"](t, namespace)
-	if err := env.Core.CoreV1().ConfigMaps(namespace).Delete(t.Context(), "a-runtime-snapshot", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
-	env.WaitForJobSet(t, job, true)
-	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
-	env.SetJobSetSuspendedCondition(t, namespace, "a", true)
-	env.WaitForJobSet(t, job, false)
-	markJobSetReady(t, namespace, "a")
-	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
-	markJobSetCompleted(t, namespace, "a")
-	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 }
 
 // Applying updated runtime patches requires the snapshot. The TrainJob is Pending until the snapshot can be

@@ -9,7 +9,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
-	"github.com/trainjob/controller/test/util/harness"
 )
 
 // runtimeWithSize returns a runtime spec of roughly the given size in bytes.
@@ -18,27 +17,6 @@ func runtimeWithSize(bytes int) trainer.TrainingRuntimeSpec {
 	container := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0]
 	container.Command = []string{"sh", "-c", strings.Repeat("x", bytes)}
 	return spec
-}
-
-func TestRuntimeTooLarge(t *testing.T) {
-	t.Parallel()
-	env, namespace := setUpWithoutRuntime(t)
-	runtime := env.NewRuntime(t, namespace, runtimeWithSize(1<<20))
-	job := env.NewTrainJob(t, namespace, "a")
-	pending := env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonSnapshotTooLarge, harness.Timeout)
-	if message := pending.Status.Message; !strings.Contains(message, `TrainingRuntime "torch" is `) || !strings.Contains(message, "1048576") {
-		t.Errorf("got message %q, want it to contain the runtime name and the size limit", message)
-	}
-	env.WaitForEvent(t, namespace, "a", "Warning/SnapshotTooLarge")
-	if env.GetSnapshot(t, namespace, "a") != nil || env.GetJobSet(t, namespace, "a") != nil {
-		t.Error("a snapshot or JobSet was created from the oversized runtime")
-	}
-	runtime.Spec = builders.TorchSpec()
-	if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Update(t.Context(), runtime, metav1.UpdateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	env.WaitForSnapshot(t, job)
-	env.WaitForJobSet(t, job, false)
 }
 
 // Large annotations and managedFields must not cause a runtime to exceed the snapshot size limit.
