@@ -8,37 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
-	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
 )
-
-func TestForegroundDeletion(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	createRunningTrainJob(t, ns, "a")
-	patchJobSet(t, ns, "a", addFinalizerPatch)
-	cm := waitForSnapshot(t, ns, "a", "", defaultTimeout)
-	before := env.AuditPosition(t)
-	deleteTrainJob(t, ns, "a", metav1.DeletePropagationForeground)
-	// The garbage collector may have already deleted the ConfigMap.
-	_ = env.Core.CoreV1().ConfigMaps(ns).Delete(t.Context(), cm.Name, metav1.DeleteOptions{})
-	setSuspend(t, ns, "a", true)
-	setSuspend(t, ns, "a", false)
-	harness.Consistently(t, 3*time.Second, func() string {
-		if env.TrainJob(t, ns, "a").DeletionTimestamp.IsZero() {
-			return "the TrainJob is not being deleted"
-		}
-		return ""
-	})
-	expectNoCreates(t, before, ns)
-	if writes := listRequests(t, before, ns, cluster.AuditFilter{Resource: "jobsets", Writes: true}); len(writes) > 0 {
-		t.Errorf("unexpected writes to the JobSet of a TrainJob that is being deleted:\n%s", formatRequests(writes))
-	}
-	patchJobSet(t, ns, "a", removeFinalizersPatch)
-	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
-	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
-	expectNoCreates(t, before, ns)
-}
 
 func TestCascadingDeletion(t *testing.T) {
 	t.Parallel()

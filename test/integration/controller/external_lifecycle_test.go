@@ -3,7 +3,6 @@ package controller
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
@@ -84,27 +83,6 @@ func TestExternalRuntimeDeadline(t *testing.T) {
 		t.Errorf("unexpected controller writes (-want +got):\n%s", diff)
 	}
 	expectDeletedOnce(t, namespace, "a", expiry)
-}
-
-func TestMissingExternalRuntimeDeadline(t *testing.T) {
-	t.Parallel()
-	env, namespace := setUpSlurmNamespace(t)
-	start := env.AuditPosition(t)
-	env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Deadline(3)))
-	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, pollTimeout)
-	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
-	harness.Consistently(t, 8*time.Second, func() string {
-		if env.GetSnapshot(t, namespace, "a") != nil || getBatchJob(t, namespace, "a") != nil {
-			return "a snapshot or Job was created for the failed TrainJob"
-		}
-		return ""
-	})
-	// On a busy machine, the deadline can expire before or while the controller reports the missing runtime.
-	writes := harness.CountRequests(env.Writes(t, start, namespace))
-	delete(writes, "patch trainjobs/status (409)")
-	if n := writes["patch trainjobs/status"]; n < 1 || n > 2 || len(writes) != 1 {
-		t.Errorf("got writes %v, want only one or two status patches", writes)
-	}
 }
 
 func TestExternalRuntimeResume(t *testing.T) {

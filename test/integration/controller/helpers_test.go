@@ -255,18 +255,6 @@ func formatRequests(events []cluster.AuditEvent) string {
 	return strings.Join(lines, "\n")
 }
 
-// terminalConditions returns the types of the terminal conditions that are True.
-func terminalConditions(job *trainer.TrainJob) []string {
-	var found []string
-	for _, c := range job.Status.Conditions {
-		if c.Status == metav1.ConditionTrue &&
-			(c.Type == string(trainer.TrainJobComplete) || c.Type == string(trainer.TrainJobFailed)) {
-			found = append(found, c.Type)
-		}
-	}
-	return found
-}
-
 // getCondition returns a TrainJob's condition of the given type and fails the test if it is missing.
 func getCondition(t *testing.T, job *trainer.TrainJob, state trainer.TrainJobState) metav1.Condition {
 	t.Helper()

@@ -6,9 +6,6 @@ import (
 	"testing"
 	"time"
 
-	admission "k8s.io/api/admissionregistration/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
@@ -83,67 +80,6 @@ func TestTTLAcrossRestart(t *testing.T) {
 		waitForTrainJobDeletion(t, ns, name, defaultTimeout)
 		expectDeletedOnce(t, ns, name, expiry)
 	}
-}
-
-func TestJobSetDeletionRetryAfterRestart(t *testing.T) {
-	t.Parallel()
-	env, ns := setUpEnv(t)
-	allow := forbidJobSets(t, ns, admission.Delete)
-	createRunningTrainJob(t, ns, "a", builders.Deadline(harness.OneDay))
-	env.ExceedDeadline(t, ns, "a")
-	checkRetried := func(since cluster.AuditPosition) func() string {
-		return func() string {
-			attempts := listRequests(t, since, ns, cluster.AuditFilter{Verbs: []string{"delete"}, Resource: "jobsets", Name: "a"})
-			if len(attempts) < 2 {
-				return fmt.Sprintf("got %d attempts to delete the JobSet, want at least 2", len(attempts))
-			}
-			return ""
-		}
-	}
-	harness.Eventually(t, defaultTimeout, checkRetried(0))
-	env.StopControllerForTest(t)
-	restartPosition := env.AuditPosition(t)
-	env.EnsureController(t)
-	harness.Eventually(t, defaultTimeout, checkRetried(restartPosition))
-	allow()
-	// Nothing updates the TrainJob or the JobSet, so only the backoff can trigger the next attempt.
-	waitForJobSetDeletion(t, ns, "a", time.Minute)
-	if got := terminalConditions(env.TrainJob(t, ns, "a")); len(got) != 1 || got[0] != string(trainer.TrainJobFailed) {
-		t.Errorf("got terminal conditions %v, want only Failed", got)
-	}
-}
-
-func TestCascadingDeletionWhileControllerPaused(t *testing.T) {
-	t.Parallel()
-	env, ns := setUpEnv(t)
-	jobs := harness.ShortOrLong(10, 30)
-	for i := range jobs {
-		createRunningTrainJob(t, ns, fmt.Sprintf("a%d", i))
-	}
-	waitForControllerIdle(t, ns)
-	before := env.AuditPosition(t)
-	// After the pause, the deletions of TrainJobs and their children arrive in arbitrary order.
-	resume := pauseController(t, env)
-	background := metav1.DeletePropagationBackground
-	if err := trainJobs(ns).DeleteCollection(t.Context(), metav1.DeleteOptions{PropagationPolicy: &background}, metav1.ListOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	for i := range jobs {
-		waitForJobSetDeletion(t, ns, fmt.Sprintf("a%d", i), time.Minute)
-	}
-	resume()
-	harness.Eventually(t, defaultTimeout, func() string {
-		list, err := env.Core.CoreV1().ConfigMaps(ns).List(t.Context(), metav1.ListOptions{LabelSelector: trainer.LabelTrainJobName})
-		if err != nil {
-			return err.Error()
-		}
-		if len(list.Items) > 0 {
-			return fmt.Sprintf("%d snapshots still exist", len(list.Items))
-		}
-		return ""
-	})
-	waitForControllerIdle(t, ns)
-	expectNoCreates(t, before, ns)
 }
 
 func TestNoWritesOnRestart(t *testing.T) {

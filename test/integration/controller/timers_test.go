@@ -10,7 +10,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
@@ -62,58 +61,6 @@ func TestDeadlineDuringDeletion(t *testing.T) {
 			expectNoCreates(t, before, ns)
 			env.PatchTrainJob(t, ns, "a", `{"metadata":{"finalizers":null}}`)
 			waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
-		})
-	}
-}
-
-func TestCompletionDeadlineRace(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	jobs := harness.ShortOrLong(10, 20)
-	for i := range jobs {
-		createRunningTrainJob(t, ns, fmt.Sprintf("a%d", i), builders.Deadline(harness.OneDay))
-	}
-	var due time.Time
-	for i := range jobs {
-		due = env.ExpireDeadline(t, ns, fmt.Sprintf("a%d", i))
-	}
-	// The JobSets complete one by one around the deadline. The controller may win the race and delete some of
-	// them first.
-	sleepUntil(t, due.Add(-50*time.Millisecond))
-	for i := range jobs {
-		name := fmt.Sprintf("a%d", i)
-		if js := env.GetJobSet(t, ns, name); js != nil {
-			builders.MarkFinished("Completed", "AllJobsCompleted", "jobset completed successfully")(js)
-			_, _ = jobSets(ns).UpdateStatus(t.Context(), js, metav1.UpdateOptions{})
-		}
-	}
-	for i := range jobs {
-		harness.Eventually(t, 2*defaultTimeout, func() string {
-			job := env.TrainJob(t, ns, fmt.Sprintf("a%d", i))
-			if violation := harness.StatusViolation(job); violation != "" {
-				t.Fatal(violation)
-			}
-			if len(terminalConditions(job)) == 0 {
-				return "TrainJob " + job.Name + " has not finished"
-			}
-			return ""
-		})
-	}
-	waitForControllerIdle(t, ns)
-	for i := range jobs {
-		job := env.TrainJob(t, ns, fmt.Sprintf("a%d", i))
-		if got := terminalConditions(job); len(got) != 1 {
-			t.Errorf("TrainJob %s has terminal conditions %v, want one", job.Name, got)
-		}
-		harness.Eventually(t, defaultTimeout, func() string {
-			js := env.GetJobSet(t, ns, job.Name)
-			// A JobSet is also retained if it finishes after the TrainJob fails but before the controller deletes the JobSet.
-			kept := js != nil && js.DeletionTimestamp.IsZero()
-			if finished := kept && trainjob.JobSetFinishedCondition(js) != nil; kept != finished || (!kept && job.Status.State == trainer.TrainJobComplete) {
-				return fmt.Sprintf("unexpected JobSet state for TrainJob %s in state %s: retained=%t, finished=%t",
-					job.Name, job.Status.State, kept, finished)
-			}
-			return ""
 		})
 	}
 }

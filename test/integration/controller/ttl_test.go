@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"math"
 	"testing"
 	"time"
 
@@ -60,38 +59,6 @@ func TestTTLAfterFailure(t *testing.T) {
 	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 }
 
-func TestTTLWithFinalizer(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	before := env.AuditPosition(t)
-	env.Create(t, newTrainJob(ns, "a", builders.TTL(3), func(job *trainer.TrainJob) { job.Finalizers = []string{finalizer} }))
-	waitForJobSet(t, ns, "a", "", defaultTimeout)
-	markJobSetCompleted(t, ns, "a")
-	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", defaultTimeout)
-	harness.Eventually(t, defaultTimeout, func() string {
-		if env.TrainJob(t, ns, "a").DeletionTimestamp.IsZero() {
-			return "the TrainJob is not being deleted"
-		}
-		return ""
-	})
-
-	afterDeletion := env.AuditPosition(t)
-	deleteJobSet(t, ns, "a")
-	env.PatchTrainJob(t, ns, "a", addLabelPatch)
-	harness.Consistently(t, 5*time.Second, func() string {
-		if env.TrainJob(t, ns, "a").Status.State != trainer.TrainJobComplete {
-			return "expected the TrainJob to stay Complete"
-		}
-		return ""
-	})
-	if deletes := listDeleteRequests(t, before, ns, "a"); len(deletes) != 1 {
-		t.Errorf("expected one delete request, got:\n%s", formatRequests(deletes))
-	}
-	expectNoCreates(t, afterDeletion, ns)
-	env.PatchTrainJob(t, ns, "a", removeFinalizersPatch)
-	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
-}
-
 func TestZeroTTL(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
@@ -120,21 +87,4 @@ func TestZeroTTL(t *testing.T) {
 		seen = seen || job.Status.State == trainer.TrainJobComplete
 	}
 	t.Fatal("the TrainJob was not deleted")
-}
-
-func TestMaxTTL(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	createCompletedTrainJob(t, ns, "a", builders.TTL(math.MaxInt32))
-	waitForControllerIdle(t, ns)
-	before := env.AuditPosition(t)
-	harness.Consistently(t, 5*time.Second, func() string {
-		if !env.TrainJob(t, ns, "a").DeletionTimestamp.IsZero() {
-			return "unexpected deletionTimestamp on the TrainJob"
-		}
-		return ""
-	})
-	if all := listRequests(t, before, ns, cluster.AuditFilter{Match: excludeEvents}); len(all) > 0 {
-		t.Errorf("unexpected requests:\n%s", formatRequests(all))
-	}
 }

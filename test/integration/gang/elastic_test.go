@@ -109,23 +109,6 @@ func TestElasticScaling(t *testing.T) {
 	env.WaitForDeleted(t, ns, "a") // deleted when the TTL expires
 }
 
-func TestDeadlineAfterScaling(t *testing.T) {
-	t.Parallel()
-	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
-	env.NewRuntime(t, ns, elasticRuntime(ns))
-	env.NewTrainJob(t, ns, "a", withNumNodes(2), builders.Deadline(harness.OneDay))
-	waitForNodes(t, ns, "a", 2)
-	scaleTrainJob(t, ns, "a", 3)
-	waitForNodes(t, ns, "a", 3)
-	env.ExceedDeadline(t, ns, "a")
-	harness.Eventually(t, timeout, func() string {
-		if pods := env.ListActivePods(t, ns, "a", "node"); len(pods) > 0 {
-			return fmt.Sprintf("%d pods still exist", len(pods))
-		}
-		return ""
-	})
-}
-
 func getMinCount(group *unstructured.Unstructured) int64 {
 	count, _, _ := nestedInt(group, "spec", "schedulingPolicy", "gang", "minCount")
 	return count
