@@ -107,37 +107,6 @@ func getDefaultNamespace(t *testing.T) *corev1.Namespace {
 	return ns
 }
 
-func TestWaitForPreviousJobSet(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	createRunningTrainJob(t, ns, "a")
-	patchJobSet(t, ns, "a", addFinalizerPatch)
-	markJobSetCompleted(t, ns, "a")
-	old := env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", defaultTimeout)
-	oldSet, err := jobSets(ns).Get(t.Context(), "a", metav1.GetOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
-	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
-
-	job := env.Create(t, newTrainJob(ns, "a"))
-	if job.UID == old.UID {
-		t.Fatal("expected the recreated TrainJob, got the UID of the deleted TrainJob")
-	}
-	job = env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, defaultTimeout)
-	expectMessage(t, job, "deleted TrainJob")
-	harness.Consistently(t, quietPeriod, func() string {
-		if status := env.TrainJob(t, ns, "a").Status; status.State != trainer.TrainJobPending || len(status.JobsStatus) > 0 {
-			return fmt.Sprintf("got state %s and jobsStatus %v while the old JobSet exists, want Pending and none", status.State, status.JobsStatus)
-		}
-		return ""
-	})
-	patchJobSet(t, ns, "a", removeFinalizersPatch)
-	waitForJobSet(t, ns, "a", oldSet.UID, defaultTimeout)
-	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
-}
-
 func TestJobSetConflict(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)

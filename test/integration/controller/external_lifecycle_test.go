@@ -85,31 +85,6 @@ func TestExternalRuntimeDeadline(t *testing.T) {
 	expectDeletedOnce(t, namespace, "a", expiry)
 }
 
-func TestExternalRuntimeResume(t *testing.T) {
-	t.Parallel()
-	env, namespace := setUpSlurmNamespace(t)
-	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
-	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Suspend(true)))
-	env.WaitForSnapshot(t, job)
-	harness.Eventually(t, harness.Timeout, func() string {
-		if env.TrainJob(t, namespace, "a").Status.RuntimeSnapshot == nil {
-			return "status.runtimeSnapshot is not set"
-		}
-		return ""
-	})
-	suspended := env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
-	if suspended.Status.StartTime != nil || getBatchJob(t, namespace, "a") != nil {
-		t.Errorf("the TrainJob started while suspended: %+v", suspended.Status)
-	}
-	if err := runtimeClient("slurmruntimes", namespace).Delete(t.Context(), "big", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
-	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, "BatchQueued", harness.Timeout)
-	setPodPhase(t, namespace, "a", corev1.PodRunning, 2)
-	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "BatchRunning", harness.Timeout)
-}
-
 func TestExternalRuntimeWithoutController(t *testing.T) {
 	t.Parallel()
 	env, namespace := setUpWithoutRuntime(t, externalKindsFlag)

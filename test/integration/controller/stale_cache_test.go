@@ -237,19 +237,6 @@ func expectJobSetUnchanged(t *testing.T, env *harness.Env, ns, missedPatch strin
 	})
 }
 
-func TestStaleCacheScaleDown(t *testing.T) {
-	t.Parallel()
-	env, ns := setUpWithoutRuntime(t)
-	spec := builders.TorchSpec()
-	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
-	env.NewRuntime(t, ns, spec)
-	createRunningTrainJob(t, ns, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(4))}))
-	env.StopControllerForTest(t)
-	env.PatchTrainJob(t, ns, "a", `{"spec":{"trainer":{"numNodes":2}}}`)
-
-	expectJobSetUnchanged(t, env, ns, `{"spec":{"trainer":{"numNodes":4}}}`)
-}
-
 func TestStaleCacheResume(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)

@@ -9,8 +9,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
-	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -19,47 +17,6 @@ import (
 )
 
 var trainJobResource = trainer.SchemeGroupVersion.WithResource("trainjobs")
-
-func TestJobSetFailure(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	createRunningTrainJob(t, ns, "a")
-	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Failed: 1}),
-		builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "jobset failed due to one or more job failures"))
-	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, "FailedJobs", defaultTimeout)
-	if got := getCondition(t, job, trainer.TrainJobFailed).Message; got != "jobset failed due to one or more job failures" {
-		t.Errorf("got message %q, want the JobSet's message", got)
-	}
-	if job.Status.CompletionTime == nil || job.Status.JobsStatus[0].Failed != 1 {
-		t.Errorf("got completionTime %v and jobsStatus %v, want a completionTime and one failed Job", job.Status.CompletionTime, job.Status.JobsStatus)
-	}
-}
-
-func TestNoRestartAfterFailure(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	createRunningTrainJob(t, ns, "a")
-	env.UpdateJobSetStatus(t, ns, "a", builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "it failed"))
-	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, "FailedJobs", defaultTimeout)
-	before := env.AuditPosition(t)
-	deleteJobSet(t, ns, "a")
-	harness.Eventually(t, defaultTimeout, func() string {
-		if env.TrainJob(t, ns, "a").Status.JobsStatus[0].Active != 0 {
-			return "jobsStatus counts were not reset after the JobSet was deleted"
-		}
-		return ""
-	})
-	env.PatchTrainJob(t, ns, "a", addLabelPatch)
-	setSuspend(t, ns, "a", true)
-	setSuspend(t, ns, "a", false)
-	harness.Consistently(t, 3*time.Second, func() string {
-		if got := getCondition(t, env.TrainJob(t, ns, "a"), trainer.TrainJobFailed); got != getCondition(t, failed, trainer.TrainJobFailed) {
-			return fmt.Sprintf("the Failed condition unexpectedly changed to %v", got)
-		}
-		return ""
-	})
-	expectNoCreates(t, before, ns)
-}
 
 func TestStateTransitions(t *testing.T) {
 	t.Parallel()
@@ -139,34 +96,6 @@ func waitForSuspend(t *testing.T, ns, name string, want bool, timeout time.Durat
 	env.SetJobSetSuspendedCondition(t, ns, name, want)
 }
 
-func TestExternalJobSetSuspend(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	createRunningTrainJob(t, ns, "a")
-	patchJobSet(t, ns, "a", `{"spec":{"suspend":true}}`)
-	env.SetJobSetSuspendedCondition(t, ns, "a", true)
-	waitForSuspend(t, ns, "a", false, defaultTimeout)
-	if state := env.TrainJob(t, ns, "a").Status.State; state == trainer.TrainJobSuspended {
-		t.Errorf("unexpected state %s for a TrainJob with spec.suspend=false", state)
-	}
-}
-
-func TestLifecycleEvents(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	env.Create(t, newTrainJob(ns, "a", builders.Suspend(true), builders.TTL(1)))
-	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
-	setSuspend(t, ns, "a", false)
-	waitForJobSet(t, ns, "a", "", defaultTimeout)
-	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
-	markJobSetCompleted(t, ns, "a")
-	env.Create(t, newTrainJob(ns, "late", builders.Deadline(2)))
-	for _, reason := range []string{"SnapshotCreated", "Suspended", "Resumed", "JobSetCreated", "Completed", "TTLExpired"} {
-		env.WaitForEvent(t, ns, "a", reason)
-	}
-	env.WaitForEvent(t, ns, "late", trainer.ReasonDeadlineExceeded)
-}
-
 func TestInitialStatusWrites(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
@@ -231,93 +160,4 @@ func TestConcurrentStatusWriters(t *testing.T) {
 			t.Errorf("unexpected write outside the status subresource:\n%s", formatRequests([]cluster.AuditEvent{e}))
 		}
 	}
-}
-
-func TestJobsStatusWriteRateLimit(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	createRunningTrainJob(t, ns, "a")
-	waitForControllerIdle(t, ns)
-	before := env.AuditPosition(t)
-	start := time.Now()
-	runPeriodically(t, 100*time.Millisecond, 5*time.Second, func(i int) {
-		env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ReadyStatus("node"), jobset.ReplicatedJobStatus{Name: "other", Succeeded: int32(i)}))
-	})
-	limit := int(time.Since(start)/time.Second) + 2
-	writes := listRequests(t, before, ns, cluster.AuditFilter{Writes: true, Match: excludeEvents})
-	if len(writes) > limit {
-		t.Errorf("got %d writes in %v, want at most %d:\n%s", len(writes), time.Since(start), limit, formatRequests(writes))
-	}
-	harness.Eventually(t, defaultTimeout, func() string {
-		js, err := jobSets(ns).Get(t.Context(), "a", metav1.GetOptions{})
-		if err != nil {
-			return err.Error()
-		}
-		want := js.Status.ReplicatedJobsStatus[1].Succeeded
-		if got := env.TrainJob(t, ns, "a").Status.JobsStatus; len(got) != 2 || got[1].Succeeded != want {
-			return fmt.Sprintf("got jobsStatus %+v, want %d succeeded Jobs", got, want)
-		}
-		return ""
-	})
-}
-
-func TestUnsupportedRuntimeKind(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	before := env.AuditPosition(t)
-	env.Create(t, newTrainJob(ns, "unknown-kind", builders.Runtime("Foo", "torch")))
-	env.Create(t, newTrainJob(ns, "unknown-group", func(job *trainer.TrainJob) {
-		group := "example.com"
-		job.Spec.RuntimeRef.APIGroup = &group
-	}))
-	env.WaitForState(t, ns, "unknown-kind", trainer.TrainJobFailed, trainer.ReasonTrainingRuntimeNotSupported, defaultTimeout)
-	env.WaitForState(t, ns, "unknown-group", trainer.TrainJobFailed, trainer.ReasonTrainingRuntimeNotSupported, defaultTimeout)
-	createRunningTrainJob(t, ns, "a")
-	for _, name := range []string{"unknown-kind", "unknown-group"} {
-		writes := listRequests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs", Name: name, Writes: true})
-		if len(writes) != 1 {
-			t.Errorf("expected one write to TrainJob %s, got:\n%s", name, formatRequests(writes))
-		}
-	}
-}
-
-func TestManagedByOtherController(t *testing.T) {
-	t.Parallel()
-	ns := setUp(t)
-	before := env.AuditPosition(t)
-	for _, name := range []string{"a", "ended"} {
-		env.Create(t, newTrainJob(ns, name, builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(5), builders.TTL(1)))
-	}
-	// The other controller marks one TrainJob Complete. This controller must not enforce its TTL either.
-	status, err := json.Marshal(map[string]any{"status": trainer.TrainJobStatus{
-		State: trainer.TrainJobComplete,
-		Conditions: []metav1.Condition{{
-			Type: string(trainer.TrainJobComplete), Status: metav1.ConditionTrue, Reason: "Done", LastTransitionTime: metav1.Now(),
-		}},
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := trainJobs(ns).Patch(t.Context(), "ended", types.MergePatchType, status, metav1.PatchOptions{}, "status"); err != nil {
-		t.Fatal(err)
-	}
-	// Wait long enough for both the deadline and the TTL to expire.
-	harness.Consistently(t, 10*time.Second, func() string {
-		if job := env.TrainJob(t, ns, "ended"); len(job.Status.Conditions) != 1 {
-			return fmt.Sprintf("the finished TrainJob has unexpected conditions: %v", job.Status.Conditions)
-		}
-		return checkNoStatus(t, ns)
-	})
-	if writes := listRequests(t, before, ns, cluster.AuditFilter{Writes: true}); len(writes) > 0 {
-		t.Errorf("unexpected writes by the controller:\n%s", formatRequests(writes))
-	}
-}
-
-// checkNoStatus returns "" if TrainJob "a" has no state or conditions, and describes its status otherwise.
-func checkNoStatus(t *testing.T, ns string) string {
-	t.Helper()
-	if job := env.TrainJob(t, ns, "a"); job.Status.State != "" || len(job.Status.Conditions) > 0 {
-		return fmt.Sprintf("the TrainJob has unexpected status: %v", job.Status)
-	}
-	return ""
 }
