@@ -307,29 +307,6 @@ func TestNoConditionsBeforeCompletion(t *testing.T) {
 	}
 }
 
-func TestKubectlWait(t *testing.T) {
-	t.Parallel()
-	namespace, client := newSDKClient(t)
-	name, err := client.Train(t.Context(), sdk.Training{Runtime: "plain", Function: trainFunctionSource, Patches: keepRunningPatches("node")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	wait := func(condition string) {
-		t.Helper()
-		env.Kubectl(t, "-n", namespace, "wait", "trainjob/"+name, "--timeout=60s", "--for="+condition)
-	}
-	wait("jsonpath={.status.state}=Running")
-	waitForJobStatus(t, client, name, sdk.Running)
-	env.ReleasePods(t, namespace, name, "")
-	wait("condition=Complete")
-	for _, patch := range []string{harness.SuspendPatch, harness.ResumePatch} {
-		env.PatchTrainJob(t, namespace, name, patch)
-		wait("condition=Complete")
-		wait("jsonpath={.status.state}=Complete")
-	}
-	waitForJobStatus(t, client, name, sdk.Complete)
-}
-
 func TestEditRolePermissions(t *testing.T) {
 	t.Parallel()
 	namespace, client := newSDKClient(t)

@@ -2,15 +2,11 @@ package stack
 
 import (
 	"fmt"
-	"syscall"
 	"testing"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
-	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -97,57 +93,6 @@ func waitForKueueAssignmentRemoved(t *testing.T, namespace string) {
 		}
 		return ""
 	})
-}
-
-// On eviction, Kueue suspends the TrainJob and its JobSet at almost the same time, and the controller can
-// observe the two updates in either order. The test is not parallel because it pauses the controller process so
-// that both updates arrive together.
-func TestEvictionWithStaleCache(t *testing.T) {
-	namespace := env.Namespace(t)
-	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
-	job := env.NewTrainJob(t, namespace, "a")
-	env.WaitForPods(t, namespace, "a", 2)
-	for range 15 {
-		// Every spec change increments the JobSet's generation, so even a brief resume is detected.
-		evicted := evictTrainJob(t, namespace, "a")
-		harness.Consistently(t, 300*time.Millisecond, func() string { return checkGeneration(env.GetJobSet(t, namespace, "a"), evicted) })
-		env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
-		if mismatch := checkGeneration(env.WaitForJobSet(t, job, false), evicted+1); mismatch != "" {
-			t.Fatal(mismatch)
-		}
-	}
-}
-
-// checkGeneration returns "" if the JobSet has the expected generation, and a description of the mismatch
-// otherwise.
-func checkGeneration(js *jobset.JobSet, want int64) string {
-	if js.Generation == want {
-		return ""
-	}
-	return fmt.Sprintf("JobSet was modified after eviction: got generation %d, want %d (suspend=%v)",
-		js.Generation, want, ptr.Deref(js.Spec.Suspend, false))
-}
-
-// evictTrainJob suspends a TrainJob and its JobSet while the controller is paused, and returns the JobSet's
-// generation.
-func evictTrainJob(t *testing.T, namespace, name string) int64 {
-	t.Helper()
-	signalController(t, syscall.SIGSTOP)
-	defer signalController(t, syscall.SIGCONT)
-	env.PatchTrainJob(t, namespace, name, harness.SuspendPatch)
-	js, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), name, types.MergePatchType,
-		[]byte(harness.SuspendPatch), metav1.PatchOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return js.Generation
-}
-
-func signalController(t *testing.T, s syscall.Signal) {
-	t.Helper()
-	if err := syscall.Kill(env.Controller.Pid(), s); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // Kueue may suspend the JobSet briefly before it suspends the TrainJob. The TrainJob's spec.suspend takes

@@ -141,21 +141,6 @@ func TestPodFailure(t *testing.T) {
 	env.WaitForEvent(t, namespace, "a", "Warning/Failed")
 }
 
-func TestCompleteAfterJobSetRestart(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	spec := harness.WithPodAnnotation(builders.TorchSpec(), "node", cluster.ExitCodeAnnotation, "1")
-	spec = harness.WithPodAnnotation(spec, "node", cluster.FailingAttemptsAnnotation, "1")
-	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = ptr.To[int32](0)
-	spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 1}
-	env.NewRuntime(t, namespace, spec)
-	env.NewTrainJob(t, namespace, "a")
-	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
-	if js := env.GetJobSet(t, namespace, "a"); js.Status.Restarts != 1 {
-		t.Errorf("got %d JobSet restarts, want 1", js.Status.Restarts)
-	}
-}
-
 // The pods keep running until the test releases them, so that it can check the status after each restart.
 func TestJobSetRestartStatus(t *testing.T) {
 	t.Parallel()

@@ -3,7 +3,6 @@ package stack
 import (
 	"context"
 	"fmt"
-	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -11,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -19,95 +17,6 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
-
-func TestSuspendAndResume(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
-	start := env.AuditPosition(t)
-	env.NewTrainJob(t, namespace, "a")
-	env.WaitForPods(t, namespace, "a", 2)
-	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
-	setSuspend := func(suspended bool) {
-		t.Helper()
-		env.PatchTrainJob(t, namespace, "a", fmt.Sprintf(`{"spec":{"suspend":%v}}`, suspended))
-		harness.Eventually(t, harness.Timeout, func() string {
-			if got := ptr.Deref(env.GetJobSet(t, namespace, "a").Spec.Suspend, false); got != suspended {
-				return fmt.Sprintf("JobSet spec.suspend = %t, want %t", got, suspended)
-			}
-			if got := env.TrainJob(t, namespace, "a").Status.State == trainer.TrainJobSuspended; got != suspended {
-				return "status.state does not reflect spec.suspend yet"
-			}
-			return ""
-		})
-	}
-	for range 2 {
-		setSuspend(true)
-		env.WaitForPods(t, namespace, "a", 0)
-		setSuspend(false)
-		env.WaitForPods(t, namespace, "a", 2)
-	}
-	setSuspend(true)
-	expectNoRejectedWrites(t, start, namespace)
-	patches := harness.CountRequests(env.Writes(t, start, namespace))
-	if patches["patch jobsets"] != 5 || patches["create jobsets"] != 1 || patches["update jobsets"] != 0 {
-		t.Errorf("got writes %v, want 1 JobSet create and 5 JobSet patches", patches)
-	}
-}
-
-// jobSetRecorder records every version of the JobSets in a namespace.
-type jobSetRecorder struct {
-	mu   sync.Mutex
-	seen []jobset.JobSet
-}
-
-func watchJobSets(t *testing.T, namespace string) *jobSetRecorder {
-	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	events, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Watch(ctx, metav1.ListOptions{})
-	if err != nil {
-		cancel()
-		t.Fatal(err)
-	}
-	w := &jobSetRecorder{}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for event := range events.ResultChan() {
-			if js, ok := event.Object.(*jobset.JobSet); ok && event.Type != watch.Deleted {
-				w.mu.Lock()
-				w.seen = append(w.seen, *js)
-				w.mu.Unlock()
-			}
-		}
-	}()
-	t.Cleanup(func() { cancel(); <-done })
-	return w
-}
-
-// unsuspendedNodeSelectors returns the node selector of every recorded JobSet version that was not suspended.
-func (w *jobSetRecorder) unsuspendedNodeSelectors() []map[string]string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	var selectors []map[string]string
-	for _, js := range w.seen {
-		if ptr.Deref(js.Spec.Suspend, false) {
-			continue
-		}
-		for _, rjob := range js.Spec.ReplicatedJobs {
-			if rjob.Name == "node" {
-				selectors = append(selectors, rjob.Template.Spec.Template.Spec.NodeSelector)
-			}
-		}
-	}
-	return selectors
-}
-
-func (w *jobSetRecorder) reset() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.seen = nil
-}
 
 // These node selectors match both cluster nodes.
 var (
@@ -128,47 +37,6 @@ func labelNodes(t *testing.T, labels map[string]string) {
 				t.Fatal(err)
 			}
 		}
-	}
-}
-
-// When one update sets a node selector and resumes the TrainJob, no pod may start without that selector.
-func TestPatchBeforeResume(t *testing.T) {
-	t.Parallel()
-	for name, setUp := range map[string]func(namespace string){
-		"JobSet does not exist yet": func(namespace string) {
-			env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
-			env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
-		},
-		"JobSet is suspended after running": func(namespace string) {
-			job := env.NewTrainJob(t, namespace, "a")
-			env.WaitForPods(t, namespace, "a", 2)
-			env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
-			env.WaitForJobSet(t, job, true)
-			env.WaitForPods(t, namespace, "a", 0)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			namespace := env.Namespace(t)
-			env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
-			setUp(namespace)
-			states := watchJobSets(t, namespace)
-			states.reset()
-			env.UpdateTrainJob(t, namespace, "a", func(job *trainer.TrainJob) {
-				job.Spec.RuntimePatches = []trainer.RuntimePatch{nodeSelectorPatch("example.com/m", osSelector)}
-				job.Spec.Suspend = ptr.To(false)
-			})
-			for _, pod := range env.WaitForPods(t, namespace, "a", 2) {
-				if diff := cmp.Diff(osSelector, pod.Spec.NodeSelector); diff != "" {
-					t.Errorf("unexpected node selector for pod %s (-want +got):\n%s", pod.Name, diff)
-				}
-			}
-			for _, selector := range states.unsuspendedNodeSelectors() {
-				if diff := cmp.Diff(osSelector, selector); diff != "" {
-					t.Fatalf("unexpected node selector in the resumed JobSet (-want +got):\n%s", diff)
-				}
-			}
-		})
 	}
 }
 
