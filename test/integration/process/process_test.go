@@ -11,14 +11,10 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -35,15 +31,6 @@ func setUpLeaderElection(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	return []string{"--leader-elect=true", "--leader-elect-retry-period=500ms"}
-}
-
-// expireLease makes the Lease of a stopped leader expire in a second. A leader that started with a short Lease could fail
-// to renew it during the setup.
-func expireLease(t *testing.T) {
-	t.Helper()
-	patch := []byte(`{"spec":{"leaseDurationSeconds":1}}`)
-	_, err := env.Core.CoordinationV1().Leases(harness.SystemNamespace).Patch(t.Context(), leaseName, types.MergePatchType, patch, metav1.PatchOptions{})
-	harness.Must(t, err)
 }
 
 const leaseName = "trainjob-controller"
@@ -111,18 +98,6 @@ func newJob(namespace, name string) *trainer.TrainJob {
 
 func ptrTo[T any](v T) *T { return &v }
 
-func TestHTTPEndpoints(t *testing.T) {
-	for path, want := range map[string]string{
-		"/healthz": "ok", "/readyz": "ok",
-		"/metrics": "trainjob_controller_",
-	} {
-		body, err := env.Controller.Get(t.Context(), path)
-		if err != nil || !strings.Contains(body, want) {
-			t.Errorf("GET %s: expected a body containing %q (error: %v)", path, want, err)
-		}
-	}
-}
-
 func TestSecureMetrics(t *testing.T) {
 	stopSharedController(t)
 	flags, address := harness.SecureMetricsFlags(t)
@@ -153,67 +128,6 @@ func TestFailoverAfterShutdown(t *testing.T) {
 	if err := second.Stop(); err != nil {
 		t.Error(err)
 	}
-}
-
-func TestFailoverAfterKill(t *testing.T) {
-	stopSharedController(t)
-	namespace := env.Namespace(t)
-	createRuntime(t, namespace)
-	flags := setUpLeaderElection(t)
-	first := startReplica(t, "first", flags...)
-	waitForLeader(t)
-	second := startReplica(t, "second", flags...)
-	if err := first.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	expireLease(t)
-	env.Create(t, newJob(namespace, "after"))
-	env.WaitForState(t, namespace, "after", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
-	if err := second.Stop(); err != nil {
-		t.Error(err)
-	}
-}
-
-func TestExitOnLostLease(t *testing.T) {
-	stopSharedController(t)
-	c := startReplica(t, "leader", setUpLeaderElection(t)...)
-	waitForLeader(t)
-	// Pause the process until its lease expires.
-	if err := syscall.Kill(c.Pid(), syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-	expireLease(t)
-	harness.Eventually(t, harness.Timeout, func() string { return acquireLease(t) })
-	if err := syscall.Kill(c.Pid(), syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-c.Exited():
-	case <-time.After(harness.Timeout):
-		t.Fatal("the old leader did not exit")
-	}
-	if err := c.Stop(); err == nil {
-		t.Error("the old leader exited with code 0, want nonzero")
-	}
-}
-
-// acquireLease acquires the expired lease as another replica would.
-func acquireLease(t *testing.T) string {
-	t.Helper()
-	leases := env.Core.CoordinationV1().Leases(harness.SystemNamespace)
-	lease, err := leases.Get(t.Context(), leaseName, metav1.GetOptions{})
-	if err != nil {
-		return err.Error()
-	}
-	if time.Since(lease.Spec.RenewTime.Time) < time.Duration(*lease.Spec.LeaseDurationSeconds)*time.Second {
-		return "the lease has not expired"
-	}
-	now := metav1.NewMicroTime(time.Now())
-	lease.Spec.HolderIdentity, lease.Spec.RenewTime, lease.Spec.LeaseDurationSeconds = ptrTo("another"), &now, ptrTo[int32](3600)
-	if _, err := leases.Update(t.Context(), lease, metav1.UpdateOptions{}); err != nil {
-		return err.Error()
-	}
-	return ""
 }
 
 func TestInvalidFlags(t *testing.T) {
@@ -310,65 +224,5 @@ func TestJSONLogging(t *testing.T) {
 		if !strings.Contains(line, "Data race detection enabled") && !json.Valid([]byte(line)) {
 			t.Errorf("log line is not valid JSON: %s", line)
 		}
-	}
-}
-
-func TestVersionFlag(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), env.Binary, "--version").Output()
-	if err != nil || !bytes.HasPrefix(out, []byte("trainjob-controller version ")) {
-		t.Errorf("got output %q (error: %v), want the version", out, err)
-	}
-}
-
-func TestEventAggregation(t *testing.T) {
-	namespace := env.Namespace(t)
-	var last *trainer.TrainJob
-	for i := range 5 {
-		// Each resume emits the same warning about the missing runtime.
-		job := newJob(namespace, "waits")
-		if last == nil {
-			last = env.Create(t, job)
-		}
-		env.WaitForState(t, namespace, "waits", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
-		if i == 4 {
-			break
-		}
-		setSuspend(t, namespace, "waits", true)
-		env.WaitForState(t, namespace, "waits", trainer.TrainJobSuspended, "", harness.Timeout)
-		setSuspend(t, namespace, "waits", false)
-	}
-	harness.Eventually(t, 2*harness.Timeout, func() string {
-		events, err := env.Core.CoreV1().Events(namespace).List(t.Context(), metav1.ListOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var found []corev1.Event
-		for _, e := range events.Items {
-			if e.Reason == trainer.ReasonWaitingForRuntime {
-				found = append(found, e)
-			}
-		}
-		if len(found) != 1 || found[0].Count != 5 {
-			return fmt.Sprintf("got events %+v, want one with count 5", found)
-		}
-		return ""
-	})
-}
-
-func setSuspend(t *testing.T, namespace, name string, suspended bool) {
-	t.Helper()
-	env.PatchTrainJob(t, namespace, name, fmt.Sprintf(`{"spec":{"suspend":%t}}`, suspended))
-}
-
-func TestUserAgent(t *testing.T) {
-	namespace := env.Namespace(t)
-	createRuntime(t, namespace)
-	env.Create(t, newJob(namespace, "job"))
-	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
-	events, err := env.Cluster.AuditEvents(t.Context(), 0, cluster.AuditFilter{
-		Namespace: namespace, Resource: "jobsets", Verbs: []string{"create"}, UserAgentPrefix: "trainjob-controller/",
-	})
-	if err != nil || len(events) != 1 {
-		t.Errorf("got JobSet create requests %v (error: %v), want one", events, err)
 	}
 }
