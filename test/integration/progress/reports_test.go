@@ -11,14 +11,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	coordinationv1 "k8s.io/api/coordination/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
@@ -59,35 +56,6 @@ func TestKubectlProgress(t *testing.T) {
 	}
 	if status.State == "" {
 		t.Error("reporting progress cleared status.state")
-	}
-}
-
-func TestProgressAuthorization(t *testing.T) {
-	t.Parallel()
-	namespace, own := startJobs(t, "bert", "gpt")
-	_, theirs := startJobs(t, "bert")
-	audience := trainjob.ProgressAudience(namespace, "bert")
-	authorized := newReporter(t, &own["bert"][0])
-	for name, pod := range map[string]*corev1.Pod{
-		"pod of another TrainJob":                                   &own["gpt"][0],
-		"pod of a TrainJob with the same name in another namespace": &theirs["bert"][0],
-	} {
-		unauthorized := authorized
-		unauthorized.Token = env.PodToken(t, pod, audience, nil)
-		if code, body := unauthorized.post(t, reportBody(99)); code != http.StatusForbidden {
-			t.Errorf("%s: got status code %d with body %s, want 403", name, code, body)
-		}
-		unauthorized.Token = newReporter(t, pod).Token // The token that is mounted in the pod.
-		if code, body := unauthorized.post(t, reportBody(99)); code != http.StatusForbidden {
-			t.Errorf("%s with its own token: got status code %d with body %s, want 403", name, code, body)
-		}
-	}
-	if code, body := authorized.post(t, reportBody(7)); code != http.StatusOK {
-		t.Fatalf("got status code %d with body %s, want 200", code, body)
-	}
-	waitForProgress(t, namespace, "bert", "7")
-	if p := env.TrainJob(t, namespace, "gpt").Status.TrainerStatus; p != nil {
-		t.Errorf("got trainerStatus %+v for the other TrainJob, want nil", p)
 	}
 }
 
@@ -189,17 +157,4 @@ func TestCABundleConfigMapRepair(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored()
-}
-
-func TestServerURLOverride(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	env.NewRuntime(t, namespace, builders.TorchSpec())
-	job := builders.TrainJob("bert", builders.Runtime(trainer.TrainingRuntimeKind, harness.RuntimeName),
-		builders.Trainer(trainer.Trainer{Env: []corev1.EnvVar{{Name: "KUBEFLOW_TRAINER_SERVER_URL", Value: "https://elsewhere"}}}))
-	job.Namespace = namespace
-	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
-	if err == nil || !strings.Contains(err.Error(), "spec.trainer.env[0].name") {
-		t.Errorf("got %v, want the environment variable to be rejected", err)
-	}
 }

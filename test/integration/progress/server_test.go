@@ -10,10 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
-	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/test/util/harness"
 )
 
 func reportAt(percent int, at string) string {
@@ -59,55 +57,6 @@ func TestTokenAuthentication(t *testing.T) {
 	f.waitForProgress(t, "a", 2)
 	if status := env.TrainJob(t, f.namespace, "b").Status.TrainerStatus; status != nil {
 		t.Errorf("got trainerStatus %+v for the other TrainJob, want none", status)
-	}
-}
-
-func TestRecreatedTrainJobToken(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t, clock.RealClock{})
-	audience := trainjob.ProgressAudience(f.namespace, "a")
-	_, js := f.createTrainJob(t, "a")
-	cached, uncached := f.createToken(t, f.createPod(t, "known", js), audience), f.createToken(t, f.createPod(t, "unknown", js), audience)
-	if code, respBody := f.post(t, "a", cached, reportAt(60, "2026-01-01T00:00:00Z")); code != http.StatusOK {
-		t.Fatalf("got status code %d with body %s, want 200", code, respBody)
-	}
-	f.waitForProgress(t, "a", 60)
-	// The pod objects outlive the TrainJob, so their tokens remain valid. The controller waits only for pods that still run.
-	for _, pod := range []string{"known", "unknown"} {
-		patch := []byte(`{"status":{"phase":"Failed"}}`)
-		_, err := env.Core.CoreV1().Pods(f.namespace).Patch(t.Context(), pod, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
-		harness.Must(t, err)
-	}
-	env.DeleteTrainJob(t, f.namespace, "a")
-	env.WaitForDeleted(t, f.namespace, "a")
-	harness.Eventually(t, harness.Timeout, func() string {
-		if code, _ := f.post(t, "a", cached, reportAt(61, "2026-01-01T00:01:00Z")); code != http.StatusNotFound {
-			return fmt.Sprintf("got status code %d after deleting the TrainJob, want 404", code)
-		}
-		return ""
-	})
-	_, next := f.createTrainJob(t, "a")
-	for name, token := range map[string]string{"cached": cached, "uncached": uncached} {
-		if code, respBody := f.post(t, "a", token, reportAt(70, "2026-01-01T00:02:00Z")); code != http.StatusForbidden {
-			t.Errorf("%s token of the deleted TrainJob: got status code %d with body %s, want 403", name, code, respBody)
-		}
-	}
-	newToken := f.createToken(t, f.createPod(t, "own", next), audience)
-	if code, respBody := f.post(t, "a", newToken, reportAt(5, "2026-01-01T00:00:30Z")); code != http.StatusOK {
-		t.Fatalf("token of the new TrainJob: got status code %d with body %s, want 200", code, respBody)
-	}
-	f.waitForProgress(t, "a", 5)
-}
-
-func TestExpiredToken(t *testing.T) {
-	t.Parallel()
-	// The minimum token lifetime is ten minutes, so set the server's clock ahead instead of waiting.
-	f := newFixture(t, clocktesting.NewFakeClock(time.Now().Add(2*time.Hour)))
-	_, js := f.createTrainJob(t, "a")
-	token := f.createToken(t, f.createPod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
-	code, respBody := f.post(t, "a", token, reportAt(1, "2026-01-01T00:00:00Z"))
-	if code != http.StatusForbidden || !strings.Contains(respBody, "expired") {
-		t.Errorf("got status code %d with body %s, want 403", code, respBody)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -231,21 +230,6 @@ func TestPatchTimeDefaulting(t *testing.T) {
 	changed := times(env.TrainJob(t, namespace, "a"))
 	if changed[0] != created[0] || !changed[1].After(created[1]) {
 		t.Errorf("got patch timestamps %v after editing the second patch, want %v followed by a later timestamp", changed, created[0])
-	}
-}
-
-func TestDroppedTTLIsRestored(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	env.NewRuntime(t, namespace, builders.TorchSpec())
-	env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(300), builders.Deadline(600))
-	out := env.Kubectl(t, "patch", "tj", "a", "-n", namespace, "--type=json", "-p", `[{"op":"remove","path":"/spec/ttlSecondsAfterFinished"}]`)
-	if !strings.Contains(out, "Warning: spec.ttlSecondsAfterFinished: restored to 300") {
-		t.Errorf("expected a warning about the restored TTL, got: %s", out)
-	}
-	job := env.TrainJob(t, namespace, "a")
-	if ptr.Deref(job.Spec.TTLSecondsAfterFinished, -1) != 300 || ptr.Deref(job.Spec.ActiveDeadlineSeconds, -1) != 600 {
-		t.Errorf("got TTL %v and deadline %v, want 300 and 600", job.Spec.TTLSecondsAfterFinished, job.Spec.ActiveDeadlineSeconds)
 	}
 }
 

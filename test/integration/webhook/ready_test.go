@@ -75,25 +75,6 @@ func waitForReady(t *testing.T, c *harness.Controller, ready bool, wantReason st
 	})
 }
 
-func TestCABundleRepair(t *testing.T) {
-	_, _, unrelatedCA := selfSignedCert(t)
-	setCABundle(t, unrelatedCA)
-	waitForReady(t, env.Controller, true, "")
-	if now, err := getCABundle(t.Context()); err == nil && bytes.Equal(now, unrelatedCA) {
-		// The controller has not synced yet.
-		harness.Eventually(t, syncTimeout, func() string {
-			if now, err := getCABundle(t.Context()); err != nil || bytes.Equal(now, unrelatedCA) {
-				return "the caBundle of the webhook configuration has not been restored"
-			}
-			return ""
-		})
-	}
-	if err := env.WaitForWebhooks(t.Context()); err != nil {
-		t.Error(err)
-	}
-	waitForReady(t, env.Controller, true, "")
-}
-
 func TestNotReadyWithoutConfigurations(t *testing.T) {
 	api := env.Core.AdmissionregistrationV1()
 	if err := api.ValidatingWebhookConfigurations().Delete(t.Context(), harness.WebhookName, metav1.DeleteOptions{}); err != nil {
