@@ -123,7 +123,6 @@ func patchJobSet(t *testing.T, ns, name, patch string) {
 const (
 	addFinalizerPatch     = `{"metadata":{"finalizers":["` + finalizer + `"]}}`
 	removeFinalizersPatch = `{"metadata":{"finalizers":null}}`
-	addLabelPatch         = `{"metadata":{"labels":{"edited":"yes"}}}`
 )
 
 // deleteJobSet deletes a JobSet as a user would.

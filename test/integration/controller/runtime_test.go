@@ -6,29 +6,11 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
-
-// runtimeChanges are changes to a runtime that must not affect TrainJobs that have a snapshot.
-var runtimeChanges = map[string]func(t *testing.T, namespace string){
-	"edited": func(t *testing.T, namespace string) { setImage(t, namespace, "new:1") },
-	"broken": func(t *testing.T, namespace string) {
-		_, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Patch(t.Context(), harness.RuntimeName, types.MergePatchType,
-			[]byte(`{"spec":{"template":{"spec":{"network":{"enableDNSHostnames":false}}}}}`), metav1.PatchOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-	},
-	"deleted": func(t *testing.T, namespace string) {
-		if err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Delete(t.Context(), harness.RuntimeName, metav1.DeleteOptions{}); err != nil {
-			t.Fatal(err)
-		}
-	},
-}
 
 func TestSnapshotFormat(t *testing.T) {
 	t.Parallel()
@@ -120,7 +102,7 @@ func TestRuntimePatchUpdateWaitsForSnapshot(t *testing.T) {
 	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 	env.WaitForJobSet(t, job, true)
 	env.SetJobSetSuspendedCondition(t, namespace, "a", true)
-	runtimeChanges["deleted"](t, namespace)
+	harness.Must(t, env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Delete(t.Context(), harness.RuntimeName, metav1.DeleteOptions{}))
 	// The two deletions arrive on separate watches. If the controller observed the snapshot deletion first, it would
 	// recreate the snapshot from the cached runtime.
 	env.WaitForCaches(t)

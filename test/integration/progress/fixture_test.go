@@ -35,8 +35,8 @@ type fixture struct {
 	jobSets   jobsetinformers.SharedInformerFactory
 }
 
-// newFixture starts a progress server that uses the given clock.
-func newFixture(t *testing.T, now clock.WithTicker) *fixture {
+// newFixture starts a progress server.
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := &fixture{
 		namespace: newNamespace(t),
@@ -56,7 +56,7 @@ func newFixture(t *testing.T, now clock.WithTicker) *fixture {
 	cachedPods := coreinformers.NewPodInformer(env.Core, f.namespace, 0, nil)
 	server, err := progress.New(progress.Config{
 		TokenReviews: env.Core.AuthenticationV1().TokenReviews(), Pods: pods, JobSets: jobSets.Lister(),
-		Jobs: f.jobs.Trainer().V1alpha1().TrainJobs(), Client: env.Trainer.TrainerV1alpha1(), Clock: now, Interval: time.Second,
+		Jobs: f.jobs.Trainer().V1alpha1().TrainJobs(), Client: env.Trainer.TrainerV1alpha1(), Clock: clock.RealClock{}, Interval: time.Second,
 		CachedPods: cachedPods.GetStore(),
 	})
 	if err != nil {

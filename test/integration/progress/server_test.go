@@ -9,7 +9,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/clock"
 
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -20,7 +19,7 @@ func reportAt(percent int, at string) string {
 
 func TestTokenAuthentication(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, clock.RealClock{})
+	f := newFixture(t)
 	_, js := f.createTrainJob(t, "a")
 	_, other := f.createTrainJob(t, "b")
 	audience := trainjob.ProgressAudience(f.namespace, "a")
@@ -62,7 +61,7 @@ func TestTokenAuthentication(t *testing.T) {
 
 func TestTrainerStatusReplacement(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, clock.RealClock{})
+	f := newFixture(t)
 	before, js := f.createTrainJob(t, "a")
 	token := f.createToken(t, f.createPod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
 	for _, report := range []string{
@@ -87,7 +86,7 @@ func TestTrainerStatusReplacement(t *testing.T) {
 // The server validates a report before it writes it, so its rules must match the CRD's validation rules.
 func TestValidationMatchesCRD(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, clock.RealClock{})
+	f := newFixture(t)
 	_, js := f.createTrainJob(t, "a")
 	f.createTrainJob(t, "empty") // CRD validation depends on the existing status
 	token := f.createToken(t, f.createPod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
