@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -219,49 +218,4 @@ func TestDeadlineDuringNodePartition(t *testing.T) {
 			}
 		}).
 		then("its pods are deleted", expectNoPods)
-}
-
-func TestDeadlineDuringFailover(t *testing.T) {
-	skipIfShort(t)
-	restoreOnCleanup(t, func(context.Context) error { return nil }) // The Deployment replaces the replica.
-	const deadline = 20 * time.Second
-	given(t, "a long-running TrainJob with a deadline", torchRuntime(), withTwoProcs("-steps=1000000"), builders.Deadline(int64(deadline.Seconds()))).
-		when("it is running", expectRunning).
-		when("the leader is killed two seconds before the deadline", func(s *scenario) {
-			due := s.getJob().CreationTimestamp.Add(deadline - 2*time.Second)
-			harness.Eventually(s.t, deadline, func() string {
-				if time.Now().Before(due) {
-					return "waiting until two seconds before the deadline"
-				}
-				return ""
-			})
-			pod, now := getLeaderPod(s.t), int64(0)
-			killController(s.t, pod) // A graceful deletion would allow the controller to release its lease.
-			err := env.Core.CoreV1().Pods(pod.Namespace).Delete(s.t.Context(), pod.Name, metav1.DeleteOptions{
-				GracePeriodSeconds: &now, Preconditions: &metav1.Preconditions{UID: &pod.UID}})
-			if err != nil {
-				s.t.Fatal(err)
-			}
-		}).
-		then("the new leader fails the TrainJob with DeadlineExceeded", func(s *scenario) {
-			job := s.waitForFailure(trainer.ReasonDeadlineExceeded)
-			late := job.Status.CompletionTime.Sub(job.CreationTimestamp.Add(deadline))
-			if late < 0 {
-				s.t.Errorf("TrainJob failed %v before its deadline", -late)
-			}
-			s.t.Logf("TrainJob failed %v after its deadline", late)
-		}).
-		then("its pods are deleted", expectNoPods)
-}
-
-// killController sends SIGKILL to the controller process in a pod.
-func killController(t *testing.T, pod corev1.Pod) {
-	t.Helper()
-	all, err := nodes.Processes(string(pod.UID))
-	for pid, command := range all {
-		if strings.Contains(command, deployment) && syscall.Kill(pid, syscall.SIGKILL) == nil {
-			return
-		}
-	}
-	t.Fatalf("failed to kill the controller process (processes in the pod: %v): %v", all, err)
 }

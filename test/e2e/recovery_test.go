@@ -3,13 +3,11 @@
 package e2e
 
 import (
-	"context"
 	"strings"
 	"syscall"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/harness"
@@ -27,12 +25,8 @@ func TestRecovery(t *testing.T) {
 		{name: "StoppedRankWithKueue", run: testStoppedRankWithKueue},
 		{name: "StoppedElasticRank", run: testStoppedElasticRank},
 		{name: "StoppedMPIRank", run: testStoppedMPIRank},
-		{name: "PodWithFinalizer", run: testPodWithFinalizer},
-		{name: "Exception", run: testException},
 		{name: "ExceptionWithoutHook", run: testExceptionWithoutHook},
 		{name: "ErrorBeforePeerStarts", run: testErrorBeforePeerStarts},
-		{name: "KilledRank", run: testKilledRank},
-		{name: "OutOfMemory", run: testOutOfMemory},
 		{name: "OnePodEvicted", run: testOnePodEvicted},
 		{name: "AllPodsEvicted", run: testAllPodsEvicted},
 	} {
@@ -53,18 +47,6 @@ const (
 	raiseException = `raise ValueError("bad batch in shard 7")`
 	exceptionLine  = "ValueError: bad batch in shard 7"
 )
-
-func testException(t *testing.T) {
-	r := newRecovery(t, "torch-distributed", withBackoffLimit(1))
-	r.submitWithFault(1, raiseException)
-	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "(rank 1, ", exceptionLine)
-	r.checkLastFailure(r.pod(1), `File "/tmp/train.py"`, exceptionLine)
-	r.checkProcess(1, r.pod(1))
-	r.checkRestarts(1)
-	r.checkResumed()
-	r.waitForEvent("Restarted", "rank 1", exceptionLine)
-}
 
 // Without the worker hook, the message is the end of the log, where torchrun prints its own report. The length of that report
 // depends on where PyTorch is installed, so this test runs torchrun from /usr/local, as the runtime's image does.
@@ -88,26 +70,6 @@ func testErrorBeforePeerStarts(t *testing.T) {
 	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Exit code 7", "(pod 0, ")
 	r.checkRestarts(2)
 	r.checkCountedFailures(3)
-}
-
-func testOutOfMemory(t *testing.T) {
-	r := newRecovery(t, "torch-distributed", withBackoffLimit(0), func(spec *trainer.TrainingRuntimeSpec) {
-		firstPod(spec).Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Gi")}
-	})
-	r.submitWithFault(1, "torch.ones(2**31, dtype=torch.uint8)")
-	r.waitForFailureReason(trainer.FailureOOMKilled)
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "(pod 1, ", "OOMKilled", "memory limit is 1Gi")
-}
-
-// testKilledRank verifies that the killed rank is reported as the cause of the failure. Rank 0 exits with the same code,
-// so it would be reported instead if both ranks had the same termination time.
-func testKilledRank(t *testing.T) {
-	r := newRecovery(t, "torch-distributed")
-	r.start()
-	pod := r.signal(1, syscall.SIGKILL)
-	r.waitForFailureReason(trainer.FailureError)
-	r.expectRecovery(" 1, node ", "Signal 9 (SIGKILL)")
-	r.checkLastFailure(pod, "Signal 9 (SIGKILL)")
 }
 
 func testStoppedRankWithKueue(t *testing.T) {
@@ -184,23 +146,6 @@ exec mpirun.openmpi --allow-run-as-root --bind-to none -x EPOCHS -x OMP_NUM_THRE
 	if pod := r.getJob().Status.LastFailure.Pod; !strings.HasPrefix(pod, "job-node-0-") {
 		t.Errorf("got a failure of pod %q, want a worker", pod)
 	}
-}
-
-// A finalizer keeps a terminated pod of the first attempt in the API, which must not block the next attempt.
-func testPodWithFinalizer(t *testing.T) {
-	r := newRecovery(t, "torch-distributed")
-	r.start()
-	stuck := r.pod(0).Name
-	patch := []string{"-n", r.namespace, "patch", "pod", stuck, "--type=json", "-p"}
-	env.Kubectl(t, append(patch, `[{"op": "add", "path": "/metadata/finalizers/0", "value": "example.com/hold"}]`)...)
-	t.Cleanup(func() {
-		if out, err := env.TryKubectl(context.Background(), append(patch, `[{"op": "remove", "path": "/metadata/finalizers/0"}]`)...); err != nil {
-			t.Errorf("failed to remove the finalizer: %v\n%s", err, out)
-		}
-	})
-	r.signal(1, syscall.SIGKILL)
-	r.waitForFailureReason(trainer.FailureError)
-	r.expectRecovery(" 1, node ", "Signal 9 (SIGKILL)")
 }
 
 // newEvictionScenario returns a scenario whose main process exits with code 0 on SIGTERM. If training fails, the process

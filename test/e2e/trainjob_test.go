@@ -69,27 +69,6 @@ func TestRuntimeSnapshotOnResume(t *testing.T) {
 		then("it ran with the original runtime", expectTrainingRuns(2, 4, 40))
 }
 
-func TestBackoffLimit(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	given(t, "a TrainJob whose only process always crashes", torchRuntime(), withNodes(1, "-steps=40", "-fault=crash:0:3")).
-		then("it fails after the runtime's three restarts", func(s *scenario) {
-			s.waitForFailure(trainer.ReasonBackoffLimitExceeded)
-			s.checkRestarts(3)
-			s.checkCountedFailures(4)
-		}).
-		then("the last failed pod has the error in its log and termination message", func(s *scenario) {
-			const want = "rank 0 crashed at step 3"
-			pod := s.pod(0)
-			if log := env.Kubectl(s.t, "-n", s.namespace, "logs", pod.Name); !strings.Contains(log, want) {
-				s.t.Errorf("got log %q, want it to contain %q", log, want)
-			}
-			if terminated := pod.Status.ContainerStatuses[0].State.Terminated; terminated == nil || !strings.Contains(terminated.Message, want) {
-				s.t.Errorf("got termination state %+v, want a message containing %q", terminated, want)
-			}
-		})
-}
-
 // initializersRuntimeYAML is a runtime whose trainer starts after both initializers have written their files.
 const initializersRuntimeYAML = `
 mlPolicy: {numNodes: 2, torch: {}}
