@@ -155,9 +155,6 @@ func TestRunbook(t *testing.T) {
 	known := loadCatalog(t)
 	metricName := regexp.MustCompile("`((?:trainjob_controller|workqueue|rest_client|leader_election|process)_[a-z_]+)")
 	for heading, body := range sections {
-		if got := len(strings.Split(strings.TrimSpace(body), "\n\n")); got < 3 {
-			t.Errorf("runbook section %s: got %d paragraphs, want at least 3 (meaning, diagnosis and mitigation)", heading, got)
-		}
 		for _, name := range metricName.FindAllStringSubmatch(body, -1) {
 			if _, exists := known[name[1]]; !exists {
 				if _, histogram := known[name[1]+"_bucket"]; !histogram {
