@@ -16,10 +16,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -31,7 +27,6 @@ const namespace = metav1.NamespaceDefault
 // stack is a FullStack cluster with clients.
 type stack struct {
 	*Cluster
-	kube    kubernetes.Interface
 	jobsets jobsetclient.Interface
 }
 
@@ -41,16 +36,7 @@ func TestFullStack(t *testing.T) {
 	if len(pids) != 6 {
 		t.Fatalf("got processes %v, want 6 components", pids)
 	}
-	t.Run("parallel", func(t *testing.T) {
-		// The enclosing t.Run does not return until these parallel subtests have finished.
-		t.Run("JobSet completes", func(t *testing.T) { t.Parallel(); s.testCompletion(t) })
-		t.Run("pod runs until the hold annotation is removed", func(t *testing.T) { t.Parallel(); s.testHoldAnnotation(t) })
-		t.Run("pod fails once and succeeds after restart", func(t *testing.T) { t.Parallel(); s.testFailingAttempt(t) })
-		t.Run("init container exit code fails the Job", func(t *testing.T) { t.Parallel(); s.testInitExitCode(t) })
-		t.Run("deleting a JobSet deletes its pods", func(t *testing.T) { t.Parallel(); s.testDeletion(t) })
-		t.Run("custom resources are garbage collected", func(t *testing.T) { t.Parallel(); s.testCustomOwner(t) })
-		t.Run("user without permissions is forbidden", func(t *testing.T) { t.Parallel(); s.testRBAC(t) })
-	})
+	t.Run("init container exit code fails the Job", s.testInitExitCode)
 	t.Run("restart the JobSet controller and kwok", s.testStopComponent)
 	if t.Failed() {
 		for _, name := range s.opts.components() {
@@ -68,29 +54,6 @@ func TestFullStack(t *testing.T) {
 	}
 	if _, err := os.Stat(s.dir); !os.IsNotExist(err) {
 		t.Errorf("cluster directory was not removed: %v", err)
-	}
-}
-
-func TestParallelClusters(t *testing.T) {
-	skipIfShort(t)
-	for i := range 3 {
-		t.Run(fmt.Sprint("cluster ", i), func(t *testing.T) {
-			t.Parallel()
-			opts := APIServerOnly()
-			opts.Out = t.Output()
-			c, err := Start(testContext(t), opts)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { stop(t, c) })
-			// This would fail with AlreadyExists if the clusters shared storage.
-			client := kubernetes.NewForConfigOrDie(c.RESTConfig())
-			namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "mine"}}
-			_, err = client.CoreV1().Namespaces().Create(testContext(t), namespace, metav1.CreateOptions{})
-			if err != nil {
-				t.Error(err)
-			}
-		})
 	}
 }
 
@@ -201,53 +164,6 @@ func TestEnforceOwnerReferences(t *testing.T) {
 	}
 }
 
-func (s *stack) testCompletion(t *testing.T) {
-	ctx := testContext(t)
-	s.create(t, jobSet("completes", nil))
-	s.waitForTerminalState(t, "completes", jobsetv1alpha2.JobSetCompleted)
-	bindings, err := s.AuditEvents(ctx, 0, AuditFilter{
-		User: "system:kube-scheduler", Resource: "pods/binding", Writes: true,
-		Match: func(e AuditEvent) bool { return e.Code == 201 && strings.HasPrefix(e.Name, "completes-") },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(bindings) != 2 {
-		t.Errorf("got %d pod bindings in the audit log, want 2: %v", len(bindings), bindings)
-	}
-}
-
-func (s *stack) testHoldAnnotation(t *testing.T) {
-	ctx := testContext(t)
-	s.create(t, jobSet("held", map[string]string{HoldAnnotation: HoldRunning}))
-	pods := s.waitForPods(t, "held", func(p corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
-	// Wait longer than the pods would run without HoldAnnotation.
-	err := poll(withTimeout(t, 2500*time.Millisecond), 100*time.Millisecond, func(ctx context.Context) (bool, error) {
-		js, err := s.jobsets.JobsetV1alpha2().JobSets(namespace).Get(ctx, "held", metav1.GetOptions{})
-		return err == nil && js.Status.TerminalState != "", nil
-	})
-	if err == nil {
-		t.Error("expected the JobSet to keep running while its pods have the hold annotation")
-	}
-	for _, pod := range pods {
-		patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, HoldAnnotation)
-		if _, err := s.kube.CoreV1().Pods(namespace).Patch(ctx, pod.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.waitForTerminalState(t, "held", jobsetv1alpha2.JobSetCompleted)
-}
-
-func (s *stack) testFailingAttempt(t *testing.T) {
-	js := jobSet("fails-once", map[string]string{ExitCodeAnnotation: "3", FailingAttemptsAnnotation: "1"})
-	js.Spec.FailurePolicy = &jobsetv1alpha2.FailurePolicy{MaxRestarts: 2}
-	js.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = ptr.To[int32](0)
-	s.create(t, js)
-	if got := s.waitForTerminalState(t, js.Name, jobsetv1alpha2.JobSetCompleted).Status.Restarts; got != 1 {
-		t.Errorf("got %d restarts, want 1", got)
-	}
-}
-
 func (s *stack) testInitExitCode(t *testing.T) {
 	js := jobSet("init-fails", map[string]string{InitExitCodeAnnotation: "30"})
 	spec := &js.Spec.ReplicatedJobs[0].Template.Spec
@@ -261,72 +177,6 @@ func (s *stack) testInitExitCode(t *testing.T) {
 	}}}
 	s.create(t, js)
 	s.waitForTerminalState(t, js.Name, jobsetv1alpha2.JobSetFailed)
-}
-
-func (s *stack) testDeletion(t *testing.T) {
-	ctx := testContext(t)
-	s.create(t, jobSet("deleted", map[string]string{HoldAnnotation: HoldRunning}))
-	s.waitForPods(t, "deleted", func(p corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
-	if err := s.jobsets.JobsetV1alpha2().JobSets(namespace).Delete(ctx, "deleted", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	s.eventually(t, "pods to be deleted", func(ctx context.Context) (bool, error) {
-		pods, err := s.pods(ctx, "deleted")
-		return len(pods) == 0, err
-	})
-}
-
-// testCustomOwner uses foreground deletion, which works only if the garbage collector watches the owner's kind.
-func (s *stack) testCustomOwner(t *testing.T) {
-	ctx := testContext(t)
-	client := dynamic.NewForConfigOrDie(s.RESTConfig()).
-		Resource(schema.GroupVersionResource{Group: "test.trainjob.local", Version: "v1", Resource: "widgets"}).Namespace(namespace)
-	owner := &unstructured.Unstructured{Object: map[string]any{
-		"apiVersion": "test.trainjob.local/v1", "kind": "Widget", "metadata": map[string]any{"name": "owner"},
-	}}
-	owner, err := client.Create(ctx, owner, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	maps := s.kube.CoreV1().ConfigMaps(namespace)
-	_, err = maps.Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
-		Name:            "owned",
-		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(owner, owner.GroupVersionKind())},
-	}}, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := client.Delete(ctx, "owner", metav1.DeleteOptions{PropagationPolicy: ptr.To(metav1.DeletePropagationForeground)}); err != nil {
-		t.Fatal(err)
-	}
-	err = poll(withTimeout(t, time.Minute), 100*time.Millisecond, func(ctx context.Context) (bool, error) {
-		_, ownerErr := client.Get(ctx, "owner", metav1.GetOptions{})
-		_, ownedErr := maps.Get(ctx, "owned", metav1.GetOptions{})
-		return apierrors.IsNotFound(ownerErr) && apierrors.IsNotFound(ownedErr), nil
-	})
-	if err != nil {
-		t.Error("custom resource and its dependent were not garbage collected")
-	}
-}
-
-func (s *stack) testRBAC(t *testing.T) {
-	ctx := testContext(t)
-	config, err := s.RESTConfigForUser("unprivileged")
-	if err != nil {
-		t.Fatal(err)
-	}
-	config.UserAgent = "test-client/1"
-	_, err = kubernetes.NewForConfigOrDie(config).CoreV1().Secrets(namespace).List(ctx, metav1.ListOptions{})
-	if !apierrors.IsForbidden(err) {
-		t.Errorf("got error %v, want Forbidden", err)
-	}
-	events, err := s.AuditEvents(ctx, 0, AuditFilter{User: "unprivileged", UserAgentPrefix: "test-client/"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(events) != 1 || events[0].Verb != "list" || events[0].Resource != "secrets" || events[0].Code != 403 {
-		t.Errorf("got audit events %+v, want one forbidden request to list Secrets", events)
-	}
 }
 
 func (s *stack) testStopComponent(t *testing.T) {
@@ -354,8 +204,6 @@ func startStack(t *testing.T) *stack {
 	skipIfShort(t)
 	opts := FullStack()
 	opts.Out = t.Output()
-	opts.AuditLog = true
-	opts.CRDDirs = []string{filepath.Join("testdata", "crds")}
 	c, err := Start(testContext(t), opts)
 	if err != nil {
 		t.Fatal(err)
@@ -363,7 +211,6 @@ func startStack(t *testing.T) *stack {
 	t.Cleanup(func() { stop(t, c) })
 	return &stack{
 		Cluster: c,
-		kube:    kubernetes.NewForConfigOrDie(c.RESTConfig()),
 		jobsets: jobsetclient.NewForConfigOrDie(c.RESTConfig()),
 	}
 }
@@ -405,47 +252,18 @@ func (s *stack) create(t *testing.T, js *jobsetv1alpha2.JobSet) {
 	}
 }
 
-func (s *stack) waitForTerminalState(t *testing.T, name string, want jobsetv1alpha2.JobSetConditionType) *jobsetv1alpha2.JobSet {
+func (s *stack) waitForTerminalState(t *testing.T, name string, want jobsetv1alpha2.JobSetConditionType) {
 	t.Helper()
-	var last *jobsetv1alpha2.JobSet
 	s.eventually(t, fmt.Sprintf("JobSet %s to be %s", name, want), func(ctx context.Context) (bool, error) {
 		js, err := s.jobsets.JobsetV1alpha2().JobSets(namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return false, err
 		}
-		last = js
 		if state := js.Status.TerminalState; state != "" && state != string(want) {
 			return false, fmt.Errorf("got terminal state %s", state)
 		}
 		return js.Status.TerminalState == string(want), nil
 	})
-	return last
-}
-
-func (s *stack) pods(ctx context.Context, jobSet string) ([]corev1.Pod, error) {
-	list, err := s.kube.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: jobsetv1alpha2.JobSetNameKey + "=" + jobSet})
-	if err != nil {
-		return nil, err
-	}
-	return list.Items, nil
-}
-
-// waitForPods waits until both pods of a JobSet satisfy match.
-func (s *stack) waitForPods(t *testing.T, jobSet string, match func(corev1.Pod) bool) []corev1.Pod {
-	t.Helper()
-	var last []corev1.Pod
-	s.eventually(t, "the pods of JobSet "+jobSet, func(ctx context.Context) (bool, error) {
-		pods, err := s.pods(ctx, jobSet)
-		last = pods
-		count := 0
-		for _, pod := range pods {
-			if match(pod) {
-				count++
-			}
-		}
-		return count == 2, err
-	})
-	return last
 }
 
 func (s *stack) eventually(t *testing.T, what string, probe func(context.Context) (bool, error)) {

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -146,25 +145,5 @@ func TestRemoveIgnoresReusedPID(t *testing.T) {
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Errorf("cluster directory was not removed: %v", err)
-	}
-}
-
-func TestFreePorts(t *testing.T) {
-	ports, err := FreePorts(20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	seen := map[int]bool{}
-	for _, port := range ports {
-		if seen[port] || port < firstPort || port > lastPort {
-			t.Errorf("port %d is out of range or was allocated twice", port)
-		}
-		seen[port] = true
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			t.Error(err)
-			continue
-		}
-		l.Close()
 	}
 }

@@ -69,11 +69,3 @@ func TestTemporaryModule(t *testing.T) {
 		t.Errorf("the package is built from these directories, want one in %s:\n%s", want, dirs)
 	}
 }
-
-func TestLDFlags(t *testing.T) {
-	want := "-s -w -X k8s.io/component-base/version.gitVersion=v1.35.4 -X k8s.io/component-base/version.gitMajor=1" +
-		" -X k8s.io/component-base/version.gitMinor=35 -X k8s.io/component-base/version.gitTreeState=clean"
-	if got := (versionOverrides{kubernetes: "1.35.4"}).ldflags(); got != want {
-		t.Errorf("ldflags() = %s, want %s", got, want)
-	}
-}

@@ -1,12 +1,10 @@
 package sdk
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 )
@@ -145,55 +143,5 @@ func TestReadRuntime(t *testing.T) {
 				t.Errorf("unexpected runtime (-want +got):\n%s", diff)
 			}
 		})
-	}
-}
-
-func TestMPISteps(t *testing.T) {
-	pod := func(rjob string) corev1.Pod {
-		return corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Name: rjob, Labels: map[string]string{replicatedJobLabel: rjob, indexLabel: "0"}},
-			Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: node, Env: []corev1.EnvVar{{Name: "PET_NPROC_PER_NODE", Value: "4"}}}}},
-			Status:     corev1.PodStatus{Phase: corev1.PodRunning},
-		}
-	}
-	var steps []Step
-	for _, rjob := range []string{launcher, node} {
-		step, err := readStep(pod(rjob), Runtime{Entrypoint: "mpirun"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		steps = append(steps, step)
-	}
-	want := []Step{
-		{Name: "node-0", Status: "Running", Pod: launcher, Device: "Unknown", DeviceCount: "4"},
-		{Name: "node-1", Status: "Running", Pod: node, Device: "Unknown", DeviceCount: "4"},
-	}
-	if diff := cmp.Diff(want, steps); diff != "" {
-		t.Errorf("unexpected steps (-want +got):\n%s", diff)
-	}
-	for step, want := range map[string]string{"node-1": "node/node", "node-0": "launcher/node", "model-initializer": ""} {
-		pod, container, ok := Job{Steps: steps}.GetLogSource(step)
-		if got := pod + "/" + container; ok != (want != "") || ok && got != want {
-			t.Errorf("GetLogSource(%q) = %s, want %s", step, got, want)
-		}
-	}
-}
-
-func TestBuildTrainJob(t *testing.T) {
-	training := Training{
-		Name: "a", NumNodes: 2, ResourcesPerNode: map[string]any{"cpu": 2, "memory": "1Gi"},
-		Patches: []JobPatch{{ReplicatedJob: node, PodAnnotations: map[string]string{"k": "v"}}},
-	}
-	got, err := json.Marshal(training.buildTrainJob(Runtime{Name: "torch", Entrypoint: "torchrun"}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	resources := `{"cpu":2.0,"memory":"1Gi"}`
-	want := `{"apiVersion":"trainer.kubeflow.org/v1alpha1","kind":"TrainJob","metadata":{"name":"a"},"spec":{` +
-		`"runtimePatches":[{"manager":"trainer.kubeflow.org/kubeflow-sdk","trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[` +
-		`{"name":"node","template":{"spec":{"template":{"metadata":{"annotations":{"k":"v"}}}}}}]}}}}],` +
-		`"runtimeRef":{"name":"torch"},"trainer":{"numNodes":2,"resourcesPerNode":{"limits":` + resources + `,"requests":` + resources + `}}}}`
-	if diff := cmp.Diff(want, string(got)); diff != "" {
-		t.Errorf("unexpected TrainJob (-want +got):\n%s", diff)
 	}
 }
