@@ -149,13 +149,7 @@ func runtimeWithVersion(version, job string) *trainer.ClusterTrainingRuntime {
 
 // makePatch returns a patch that targets the named replicated job.
 func makePatch(job string) trainer.RuntimePatch {
-	return trainer.RuntimePatch{Manager: "example.com/me", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
-		Template: &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{
-			Name: job, Template: &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{
-				Spec: &trainer.PodSpecPatch{NodeSelector: map[string]string{"zone": "x"}},
-			}}},
-		}}}},
-	}}
+	return builders.PodPatch("example.com/me", job, trainer.PodSpecPatch{NodeSelector: map[string]string{"zone": "x"}})
 }
 
 func makeSnapshot(t testing.TB, job *trainer.TrainJob, of *trainer.ClusterTrainingRuntime) *corev1.ConfigMap {

@@ -186,14 +186,8 @@ func withNumNodes(n int32) builders.TrainJobOption {
 
 // withPodPatch replaces spec.runtimePatches with a single patch for the trainer pods.
 func withPodPatch(pod trainer.PodSpecPatch) builders.TrainJobOption {
-	template := &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: &pod}}}
 	return func(job *trainer.TrainJob) {
-		job.Spec.RuntimePatches = []trainer.RuntimePatch{{
-			Manager: "example.com/manager",
-			TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{Template: &trainer.JobSetTemplatePatch{
-				Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{Name: "node", Template: template}}},
-			}},
-		}}
+		job.Spec.RuntimePatches = []trainer.RuntimePatch{builders.PodPatch("example.com/manager", "node", pod)}
 	}
 }
 

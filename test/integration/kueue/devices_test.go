@@ -16,12 +16,7 @@ import (
 )
 
 func withPodPatch(pod trainer.PodSpecPatch) builders.TrainJobOption {
-	template := &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: &pod}}}
-	return builders.Patches(trainer.RuntimePatch{Manager: "example.com/me", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
-		Template: &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{
-			ReplicatedJobs: []trainer.ReplicatedJobPatch{{Name: "node", Template: template}},
-		}},
-	}})
+	return builders.Patches(builders.PodPatch("example.com/me", "node", pod))
 }
 
 // Kueue is not aware of resource claims, some runtime patch fields, or multiple replicas of the trainer's replicated job.

@@ -15,6 +15,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -68,11 +69,5 @@ func expectNoRejectedWrites(t *testing.T, since cluster.AuditPosition, namespace
 
 // nodeSelectorPatch returns a runtime patch that sets the node selector of the training pods.
 func nodeSelectorPatch(manager string, selector map[string]string) trainer.RuntimePatch {
-	return trainer.RuntimePatch{Manager: manager, TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
-		Template: &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{
-			Name: "node", Template: &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{
-				Spec: &trainer.PodSpecPatch{NodeSelector: selector},
-			}}},
-		}}}},
-	}}
+	return builders.PodPatch(manager, "node", trainer.PodSpecPatch{NodeSelector: selector})
 }

@@ -248,11 +248,5 @@ func TestDryRun(t *testing.T) {
 
 // zonePatch returns a patch that sets a node selector on the training pods.
 func zonePatch(manager, value string) trainer.RuntimePatch {
-	return trainer.RuntimePatch{Manager: "example.com/" + manager, TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
-		Template: &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{
-			Name: "node", Template: &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{
-				Spec: &trainer.PodSpecPatch{NodeSelector: map[string]string{"zone": value}},
-			}}},
-		}}}},
-	}}
+	return builders.PodPatch("example.com/"+manager, "node", trainer.PodSpecPatch{NodeSelector: map[string]string{"zone": value}})
 }

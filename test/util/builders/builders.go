@@ -102,6 +102,17 @@ func Patches(patches ...trainer.RuntimePatch) TrainJobOption {
 	return func(job *trainer.TrainJob) { job.Spec.RuntimePatches = append(job.Spec.RuntimePatches, patches...) }
 }
 
+// PodPatch returns a runtime patch for the pods of a replicated job.
+func PodPatch(manager, replicatedJob string, pod trainer.PodSpecPatch) trainer.RuntimePatch {
+	template := &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: &pod}}}
+	return trainer.RuntimePatch{
+		Manager: manager,
+		TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{Template: &trainer.JobSetTemplatePatch{
+			Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{Name: replicatedJob, Template: template}}},
+		}},
+	}
+}
+
 // State sets the TrainJob's state, reason and transition time. Like the controller, it adds a condition
 // only for Suspended, Complete and Failed.
 func State(state trainer.TrainJobState, reason string, since time.Time) TrainJobOption {
