@@ -92,11 +92,9 @@ func createRuntime(t *testing.T, namespace string) {
 func newJob(namespace, name string) *trainer.TrainJob {
 	return &trainer.TrainJob{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
-		Spec:       trainer.TrainJobSpec{RuntimeRef: trainer.RuntimeRef{Name: "plain", Kind: ptrTo(trainer.TrainingRuntimeKind)}},
+		Spec:       trainer.TrainJobSpec{RuntimeRef: trainer.RuntimeRef{Name: "plain", Kind: new(trainer.TrainingRuntimeKind)}},
 	}
 }
-
-func ptrTo[T any](v T) *T { return &v }
 
 func TestSecureMetrics(t *testing.T) {
 	stopSharedController(t)
