@@ -3621,7 +3621,7 @@ spec:
                     type: string
                   numNodes:
                     description: |-
-                      numNodes is the number of training pods, each of which is a pod. It is the total across the replicas
+                      numNodes is the number of training pods. It is the total across the replicas
                       of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
                       changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
                     format: int32

@@ -282,7 +282,7 @@ type Trainer struct {
 	// +optional
 	Env []corev1.EnvVar `json:"env,omitempty"`
 
-	// numNodes is the number of training pods, each of which is a pod. It is the total across the replicas
+	// numNodes is the number of training pods. It is the total across the replicas
 	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
 	// changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
 	// +kubebuilder:validation:Minimum=0

@@ -27,7 +27,7 @@ type TrainerApplyConfiguration struct {
 	// env is merged into the container's environment variables by name, and takes precedence over values defined
 	// in the runtime. Environment variables set by the controller cannot be overridden.
 	Env []v1.EnvVar `json:"env,omitempty"`
-	// numNodes is the number of training pods, each of which is a pod. It is the total across the replicas
+	// numNodes is the number of training pods. It is the total across the replicas
 	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
 	// changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
 	NumNodes *int32 `json:"numNodes,omitempty"`
