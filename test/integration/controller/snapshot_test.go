@@ -54,6 +54,60 @@ func deleteConfigMap(t *testing.T, ns, name string) {
 	}
 }
 
+// replaceSnapshot replaces a TrainJob's snapshot with a mutable ConfigMap that has the given data. It pauses
+// the controller, which would otherwise recreate the snapshot immediately.
+func replaceSnapshot(t *testing.T, env *harness.Env, ns, name, data string) *corev1.ConfigMap {
+	t.Helper()
+	client := env.Core.CoreV1().ConfigMaps(ns)
+	old := waitForSnapshot(t, ns, name, "", defaultTimeout)
+	cm := &corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{Name: old.Name, Labels: old.Labels, OwnerReferences: old.OwnerReferences},
+		Immutable:  ptr.To(false),
+		Data:       map[string]string{runtimesnapshot.DataKey: data},
+	}
+	var created *corev1.ConfigMap
+	harness.Eventually(t, defaultTimeout, func() string {
+		defer pauseController(t, env)()
+		if err := client.Delete(t.Context(), cm.Name, metav1.DeleteOptions{}); err != nil {
+			return err.Error()
+		}
+		var err error
+		if created, err = client.Create(t.Context(), cm, metav1.CreateOptions{}); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	return created
+}
+
+func TestModifiedSnapshotWhileRunning(t *testing.T) {
+	t.Parallel()
+	env, ns := setUpEnv(t)
+	createRunningTrainJob(t, ns, "a")
+	cm := replaceSnapshot(t, env, ns, "a", waitForSnapshot(t, ns, "a", "", defaultTimeout).Data[runtimesnapshot.DataKey])
+	waitForSnapshotRecorded(t, ns, "a", cm)
+	waitForControllerIdle(t, ns) // Only the edit may trigger the next sync.
+	cm.Data[runtimesnapshot.DataKey] += "# an edit\n"
+	if _, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	env.WaitForEvent(t, ns, "a", trainer.ReasonSnapshotInvalid)
+	if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobRunning {
+		t.Errorf("got state %s, want Running because a running JobSet does not need the snapshot", state)
+	}
+}
+
+// waitForSnapshotRecorded waits until a TrainJob's status refers to the given snapshot.
+func waitForSnapshotRecorded(t *testing.T, ns, name string, cm *corev1.ConfigMap) {
+	t.Helper()
+	harness.Eventually(t, defaultTimeout, func() string {
+		if recorded := env.TrainJob(t, ns, name).Status.RuntimeSnapshot; recorded == nil || recorded.UID != cm.UID {
+			return "the snapshot is not recorded in the status"
+		}
+		return ""
+	})
+}
+
 const mpiRuntimeWithoutDefaults = `apiVersion: trainer.kubeflow.org/v1alpha1
 kind: TrainingRuntime
 metadata: {name: gone}
