@@ -21,11 +21,14 @@ type operation struct {
 // defaultingPatch returns an operation for each field that validation.DefaultTrainJob changed.
 // Replacing the whole spec would drop fields that are unknown to this version.
 func defaultingPatch(sent, defaulted *trainer.TrainJobSpec) []operation {
+	withoutNestedFields := func(spec trainer.TrainJobSpec) *trainer.TrainJobSpec {
+		spec.Trainer = nil
+		spec.RuntimePatches = nil
+		return &spec
+	}
+
 	return slices.Concat(
-		fieldOperations("/spec/activeDeadlineSeconds", sent.ActiveDeadlineSeconds, defaulted.ActiveDeadlineSeconds),
-		fieldOperations("/spec/backoffLimit", sent.BackoffLimit, defaulted.BackoffLimit),
-		fieldOperations("/spec/progressDeadlineSeconds", sent.ProgressDeadlineSeconds, defaulted.ProgressDeadlineSeconds),
-		fieldOperations("/spec/ttlSecondsAfterFinished", sent.TTLSecondsAfterFinished, defaulted.TTLSecondsAfterFinished),
+		structOperations("/spec", withoutNestedFields(*sent), withoutNestedFields(*defaulted)),
 		structOperations("/spec/trainer", sent.Trainer, defaulted.Trainer),
 		runtimePatchOperations(sent.RuntimePatches, defaulted.RuntimePatches),
 	)
