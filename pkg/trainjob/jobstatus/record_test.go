@@ -44,6 +44,10 @@ func TestAttemptRecord(t *testing.T) {
 		Node:      "n",
 	}}, Next(job, observed, builders.Time(60)).Attempts)
 
+	expired := observed
+	expired.Failure = errDeadline
+	expectEqual(t, "rule if a deadline prevents the restart", "", Next(job, expired, builders.Time(60)).Attempts[0].Rule)
+
 	observed.Decision.Action = recovery.ActionNone
 	expectEqual(t, "attempts before the end", nil, Next(job, observed, builders.Time(60)).Attempts)
 }

@@ -19,6 +19,7 @@ func TestOwnErrors(t *testing.T) {
 			now:  161,
 			opts: with(noRetries, pod("p0", raised(100, 100)), jobFailing(101), pod("p1", deleted(101))),
 			want: "Fail BackoffLimitExceeded Error/Error p0 counted",
+			rule: "Failed",
 		},
 		"a dead node explains an earlier connection error": {
 			now:  160,
@@ -40,6 +41,7 @@ func TestOwnErrors(t *testing.T) {
 			now:  110,
 			opts: with(pod("p1", evicted(100)), pod("p0", raised(101, 102)), failedAt(100)),
 			want: "Restart Disruption/Evicted p1",
+			rule: "Disrupted",
 		},
 		"an eviction explains an exception on a node whose clock is behind": {
 			now:  110,
@@ -69,6 +71,7 @@ func TestOwnErrors(t *testing.T) {
 			opts: with(pod("p1", deleted(100)), recorded(100), pod("p1", exited(143, 96)), pod("p0", deleted(100), lostPeer(96)),
 				failedAt(100)),
 			want: "Restart Disruption/Deleted p1",
+			rule: "Deleted",
 		},
 		"an exception during a suspension is no failure": {
 			now: 110, opts: with(suspended, pod("p0", deleted(100), raised(101, 102))), want: "None",
@@ -89,6 +92,7 @@ func TestOwnErrors(t *testing.T) {
 			now:  221,
 			opts: with(elastic, pod("p1", evicted(100), exited(143, 130)), recorded(130), removed("p1"), pod("p0", raised(221, 221))),
 			want: "Restart Error/Error p0",
+			rule: "ElasticError",
 		},
 		"elastic: a dead node explains an exception for two minutes": {
 			now:  240,

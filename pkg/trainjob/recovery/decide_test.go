@@ -318,6 +318,7 @@ func TestCause(t *testing.T) {
 		},
 		"a pod that does not terminate explains an earlier error": {
 			now: 161, opts: with(pod("p0", lostPeer(100)), jobFailing(101), pod("p1", deleted(101))), want: "Restart SuspectedDisruption/PodLost p1",
+			rule: "Suspected",
 		},
 		"a node that has restarted explains an earlier error": {
 			now: 125,
@@ -454,6 +455,7 @@ func TestPolicy(t *testing.T) {
 		"preflight cannot start": {now: 9, opts: failure(pod("p1", startError)), want: "Restart NodeFault/PreflightStartError p1"},
 		"preflight finds a node fault": {
 			now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Peer"))), want: "Restart NodeFault/CheckFailed p1",
+			rule: "NodeFault",
 		},
 		"preflight finds it on every node": {
 			now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Node"))), want: "Restart Preflight/CheckFailed p0",
@@ -477,9 +479,11 @@ func TestPolicy(t *testing.T) {
 
 		"preflight reschedules once": {
 			now: 9, opts: failure(neverReady, pod("p1", preflightExit(21, "Unknown"))), want: "Restart Preflight/CheckFailed p1",
+			rule: "PreflightRescheduled",
 		},
 		"preflight does not reschedule twice": {
 			now: 9, opts: failure(neverReady, rescheduled, pod("p1", preflightExit(21, "Unknown"))), want: "Fail CheckFailed Preflight/CheckFailed p1",
+			rule: "PreflightStopped",
 		},
 		"preflight stops": {now: 9, opts: failure(neverReady, pod("p1", preflightExit(30, "Job"))), want: "Fail CheckFailed Preflight/CheckFailed p1"},
 		"one preflight stop does not fail a TrainJob that has been Running, even without retries": {
@@ -487,11 +491,13 @@ func TestPolicy(t *testing.T) {
 		},
 		"further preflight stops are counted": {
 			now: 9, opts: failure(rescheduled, pod("p1", preflightExit(30, "Cluster"))), want: "Restart Preflight/CheckFailed p1 counted",
+			rule: "Failed",
 		},
 
 		"unschedulable for less than ten minutes": {now: 599, opts: with(neverReady, avoiding, unschedulable), want: "None", requeue: 1},
 		"unschedulable for ten minutes": {
 			now: 600, opts: with(neverReady, avoiding, unschedulable), want: "Restart Unschedulable/Unschedulable",
+			rule: "Unschedulable",
 		},
 		"unschedulable without excluded nodes":                      {now: 9999, opts: with(neverReady, unschedulable), want: "None"},
 		"an elastic TrainJob trains without its unschedulable pods": {now: 9999, opts: with(elastic, avoiding, unschedulable), want: "None"},

@@ -104,6 +104,8 @@ type testCase struct {
 	opts []option
 	// want is the result of describe.
 	want string
+	// rule is the name of the expected rule. It is checked only if it is set.
+	rule string
 	// warning is a substring of the warning, or "" if there must be none.
 	warning string
 	// requeue is the expected delay in seconds. It is checked only if it is set.
@@ -119,6 +121,9 @@ func runCases(t *testing.T, cases map[string]testCase) {
 			expect(t, "decision", tc.want, describe(w, d))
 			if got := d.Warning; (got == nil) != (tc.warning == "") || got != nil && !strings.Contains(got.Message, tc.warning) {
 				t.Errorf("Got warning %+v, want one that contains %q", got, tc.warning)
+			}
+			if tc.rule != "" {
+				expect(t, "rule", tc.rule, d.Rule)
 			}
 			if tc.requeue > 0 {
 				expect(t, "requeue delay", time.Duration(tc.requeue)*time.Second, d.RequeueAfter)
