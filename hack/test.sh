@@ -117,10 +117,14 @@ suite_unit() {
   # The integration tests enable this only in the processes under test, because it is slow with their own large caches.
   if ! is_long; then export KUBE_CACHE_MUTATION_DETECTOR=true; fi
 
-  all=$(go list ./apis/... ./cmd/... ./pkg/... ./test/integration/model ./test/util/trainerv23)
-  read -ra pure <<<"$(grep -E "$pure_packages" <<<"$all" | paste -sd ' ' -)"
-  read -ra others <<<"$(grep -vE "$pure_packages" <<<"$all" | paste -sd ' ' -)"
-  go_test "${flags[@]}" "${pure[@]}"
+  # The model comes first, because it uses only one core.
+  all=$(go list ./test/integration/model ./apis/... ./cmd/... ./pkg/... ./test/util/trainerv23)
+  if [[ $RACE == 1 ]]; then
+    read -ra pure <<<"$(grep -E "$pure_packages" <<<"$all" | paste -sd ' ' -)"
+    go_test "${flags[@]}" "${pure[@]}"
+    all=$(grep -vE "$pure_packages" <<<"$all")
+  fi
+  read -ra others <<<"$(paste -sd ' ' - <<<"$all")"
   race_test "${flags[@]}" "${others[@]}"
 
   if ! is_long; then return; fi
