@@ -10,7 +10,7 @@ spec:
   trainer:
     numNodes: 2
     command: [torchrun, train.py]
-  ttlSecondsAfterFinished: 20
+  ttlSecondsAfterFinished: 10
   runtimePatches:
   - manager: example.com/demo
     trainingRuntimeSpec:
