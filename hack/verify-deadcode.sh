@@ -6,6 +6,8 @@ export CGO_ENABLED=0
 
 module=github.com/trainjob/controller
 deadcode=$(go -C hack/tools tool -n deadcode)
+# The end-to-end tests build only on Linux, and some utilities have no other caller.
+export GOOS=linux
 
 # A function in cmd or pkg must be reachable from a binary, and a test utility from a test or a tool.
 dead=$(
