@@ -39,6 +39,7 @@ type jobFlags struct {
 	memory           string
 	deadline         string
 	progressDeadline string
+	gracePeriod      string
 	ttl              string
 	labels           []string
 	env              []string
@@ -60,6 +61,8 @@ func (f *jobFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.memory, "memory", "", "Memory request and limit per pod, such as 32Gi.")
 	flags.StringVar(&f.deadline, "deadline", "", "Maximum duration of the TrainJob, such as 12h or 2d.")
 	flags.StringVar(&f.progressDeadline, "progress-deadline", "", "How long training can be stalled before the attempt fails, such as 10m.")
+	flags.StringVar(&f.gracePeriod, "grace-period", "",
+		"How long the script has to save a checkpoint when its pod is stopped, such as 5m. Defaults to the runtime's value, or 30s.")
 	flags.StringVar(&f.ttl, "ttl", "",
 		`How long to keep the finished TrainJob and its code, or "never". Defaults to the runtime's TTL, or 7d.`)
 	flags.StringArrayVar(&f.labels, "label", nil, "Label of the TrainJob, as KEY=VALUE. Can be repeated.")
@@ -68,7 +71,7 @@ func (f *jobFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.volumes, "volume", nil, "PersistentVolumeClaim to mount, as CLAIM:PATH or CLAIM:PATH:ro. Can be repeated.")
 }
 
-// apply sets the fields of all flags except --volume. spec.trainer must not be nil.
+// apply sets the fields of all flags except --grace-period and --volume. spec.trainer must not be nil.
 func (f *jobFlags) apply(job *trainer.TrainJob) error {
 	if f.name != "" {
 		job.Name = f.name
@@ -247,6 +250,22 @@ func setEnv(settings *trainer.Trainer, env corev1.EnvVar) {
 	}
 
 	settings.Env = append(settings.Env, env)
+}
+
+// applyGracePeriod adds --grace-period to the patch of the training pods.
+func (f *jobFlags) applyGracePeriod(pod *trainer.PodSpecPatch) error {
+	if f.gracePeriod == "" {
+		return nil
+	}
+
+	seconds, err := parseSeconds("grace-period", f.gracePeriod)
+	if err != nil {
+		return err
+	}
+
+	pod.TerminationGracePeriodSeconds = new(int64(seconds))
+
+	return nil
 }
 
 // mountClaims adds the claims of --volume to the patch of training pods that have the given volumes.

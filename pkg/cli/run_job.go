@@ -50,7 +50,7 @@ type plan struct {
 	objects *render.Objects
 	// pod is the rendered spec of the training pods, without patch.
 	pod *corev1.PodSpec
-	// patch is the part of the TrainJob that mounts the code and the claims.
+	// patch is the part of the TrainJob that mounts the code and the claims, and sets the grace period.
 	patch *trainer.PodSpecPatch
 }
 
@@ -92,6 +92,10 @@ func (o *runOptions) newPlan(ctx context.Context, c *cluster, job *trainer.Train
 	}
 	if o.registry == "" {
 		mountArchive(p.patch, job)
+	}
+
+	if err := o.flags.applyGracePeriod(p.patch); err != nil {
+		return nil, err
 	}
 
 	return p, o.flags.mountClaims(p.patch, p.pod.Volumes)
