@@ -171,7 +171,7 @@ var shapes = []shape{
 	{
 		name:               "Trainer torch",
 		runtime:            torchRuntime,
-		options:            []runtimeOption{withTrainerDefaults},
+		options:            []runtimeOption{withTrainerDefaults, withRestartsInPlace},
 		victim:             1,
 		victimPrefix:       "a-node-0-1-",
 		peerError:          &connectionError,
