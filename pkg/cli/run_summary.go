@@ -15,6 +15,7 @@ import (
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
 // maxWithheldPaths is the number of omitted paths that are named, except in a dry run.
@@ -72,8 +73,15 @@ func (p *plan) describeRetries(limit *int32) string {
 		return "as in the runtime's Jobs and failurePolicy"
 	}
 
-	return fmt.Sprintf("%d%s. A drain, a preemption%s, a lost node or a recognized node fault restarts it regardless", *limit,
-		textIf(*limit == 0, " (if the script resumes, set --retries)"), textIf(p.objects.Elastic != nil, ", an elastic retry"))
+	retries := fmt.Sprint(*limit) + textIf(*limit == 0, " (if the script resumes, set --retries)")
+	rjob := framework.FindReplicatedJob(&p.objects.JobSet.Spec, p.objects.TrainerJob)
+	if setting := validation.DescribeJobRetries(&rjob.Template.Spec); setting != "" {
+		retries = fmt.Sprintf("the runtime's Job retries failed pods (%s)", setting) +
+			textIf(*limit > 0, fmt.Sprintf(" in each of %d attempts", int64(*limit)+1))
+	}
+
+	return fmt.Sprintf("%s. A drain, a preemption%s, a lost node or a recognized node fault restarts it regardless",
+		retries, textIf(p.objects.Elastic != nil, ", an elastic retry"))
 }
 
 func (p *plan) describePods() string {
