@@ -139,4 +139,9 @@ status: {containerStatuses: [{name: node, state: {running: {}}}]}`)
 	if !runsLauncher(pod) {
 		t.Error("got false for a training pod")
 	}
+
+	pod.Spec.Containers[0].Command = append([]string{"/bin/sh", "-c", `exec "$@"`, "sh"}, pod.Spec.Containers[0].Command...)
+	if !runsLauncher(pod) {
+		t.Error("got false for a training pod whose command the controller has wrapped")
+	}
 }

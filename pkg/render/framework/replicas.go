@@ -79,8 +79,9 @@ func setIndexesAcrossReplicas(in Input, mutations []ContainerMutation) field.Err
 				Value: fmt.Sprintf("$(%s)*%d+$(%s)", envReplicaIndex, in.Nodes/in.TrainerJob.Replicas, envPodIndex),
 			})
 
-		// The kubelet unescapes "$$" to "$".
-		mutation.Wrapper = []string{"/bin/sh", "-c", fmt.Sprintf(`export %s=$$(($%[1]s)); exec "$@"`, index), "sh"}
+		// The kubelet unescapes "$$" to "$". The framework's own wrapper runs second, because it can read the index.
+		setIndex := []string{"/bin/sh", "-c", fmt.Sprintf(`export %s=$$(($%[1]s)); exec "$@"`, index), "sh"}
+		mutation.Wrapper = slices.Concat(setIndex, mutation.Wrapper)
 
 		container := containers.Find(in.TrainerJob, mutation.Container)
 		path := field.NewPath("spec", "trainer")

@@ -11,10 +11,20 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Run runs a container's command and returns its output. Like the kubelet, it resolves environment variables
-// that refer to the pod's annotations, and expands $(NAME) references.
+// Run runs the result of Command, and returns its output.
 func Run(t *testing.T, container *corev1.Container, annotations map[string]string) string {
 	t.Helper()
+	cmd := Command(t, container, annotations)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("failed to run %q: %v\n%s", cmd.Args, err, out)
+	}
+	return string(out)
+}
+
+// Command returns a container's command. Like the kubelet, it resolves environment variables
+// that refer to the pod's annotations, and expands $(NAME) references.
+func Command(t *testing.T, container *corev1.Container, annotations map[string]string) *exec.Cmd {
 	env, replacements := []string{"PATH=" + os.Getenv("PATH")}, []string{"$$", "$"}
 	for _, variable := range container.Env {
 		value := strings.NewReplacer(replacements...).Replace(variable.Value)
@@ -29,9 +39,5 @@ func Run(t *testing.T, container *corev1.Container, annotations map[string]strin
 	}
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 	cmd.Env = env
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("failed to run %q: %v\n%s", argv, err, out)
-	}
-	return string(out)
+	return cmd
 }

@@ -1,0 +1,122 @@
+//go:build unix
+
+package render
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/fstest"
+
+	batchv1 "k8s.io/api/batch/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/container"
+)
+
+var withXGBoost = withFramework(trainer.MLPolicySource{XGBoost: &trainer.XGBoostMLPolicySource{}})
+
+func TestXGBoostWithoutWait(t *testing.T) {
+	command := []string{"python", "train.py"}
+	for name, job := range map[string]*trainer.TrainJob{
+		"no backoff limit": trainJob(withTrainer(trainer.Trainer{Command: command})),
+		"one pod":          trainJob(withRetries, withTrainer(trainer.Trainer{Command: command, NumNodes: new(int32(1))})),
+		"no command":       trainJob(withRetries, withTrainer(trainer.Trainer{Args: command})),
+	} {
+		got := trainerPod(t, mustRender(t, job, torchRuntime(withXGBoost))).Containers[0].Command
+		if want := job.Spec.Trainer.Command; !slices.Equal(got, want) {
+			t.Errorf("%s: got the command %q, want %q", name, got, want)
+		}
+	}
+}
+
+// newXGBoostPod returns the command of the only pod in one of two replicas, which prints its index and an argument.
+func newXGBoostPod(t *testing.T, replica, trackerPort, timeoutSeconds int) *exec.Cmd {
+	t.Helper()
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("python3 is not installed")
+	}
+
+	settings := trainer.Trainer{Command: []string{"/bin/sh", "-c", `echo "$DMLC_TASK_ID $0"`}, Args: []string{"a  *"}}
+	pod := trainerPod(t, mustRender(t, trainJob(withRetries, withTrainer(settings)), torchRuntime(withXGBoost, withTwoReplicas)))
+	annotations := map[string]string{jobset.JobIndexKey: fmt.Sprint(replica), batchv1.JobCompletionIndexAnnotation: "0"}
+
+	cmd := container.Command(t, &pod.Containers[0], annotations)
+	cmd.Env = append(cmd.Env, "DMLC_TRACKER_URI=127.0.0.1", fmt.Sprint("DMLC_TRACKER_PORT=", trackerPort))
+	for i := range cmd.Args {
+		cmd.Args[i] = strings.Replace(cmd.Args[i], "600", fmt.Sprint(timeoutSeconds), 1)
+	}
+
+	return cmd
+}
+
+func TestXGBoostWait(t *testing.T) {
+	tracker, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tracker.Close()
+	port := tracker.Addr().(*net.TCPAddr).Port
+
+	install := func(version string) []string {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, fstest.MapFS{"xgboost-" + version + ".dist-info/METADATA": {Data: []byte("Version: " + version)}}); err != nil {
+			t.Fatal(err)
+		}
+		return []string{"PYTHONPATH=" + dir}
+	}
+
+	// Nothing can listen on port 0.
+	for name, tc := range map[string]struct {
+		replica, port, timeout int
+		env                    []string
+		waits                  bool
+	}{
+		"pod 0 does not wait":                     {replica: 0},
+		"the wait ends when the tracker listens":  {replica: 1, port: port, timeout: 86400, env: install("2.1.1"), waits: true},
+		"the command starts after the timeout":    {replica: 1, timeout: 1, waits: true},
+		"an image without Python does not wait":   {replica: 1, env: []string{"PATH=" + t.TempDir()}},
+		"a tracker that would hang is not probed": {replica: 1, env: install("2.0.3")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			want := fmt.Sprintf("%d a  *\n", tc.replica)
+			if tc.waits {
+				want = fmt.Sprintf("Waiting up to %d seconds for the XGBoost tracker at 127.0.0.1:%d\n%s", tc.timeout, tc.port, want)
+			}
+
+			cmd := newXGBoostPod(t, tc.replica, tc.port, tc.timeout)
+			cmd.Env = append(cmd.Env, tc.env...)
+			if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {
+				t.Errorf("got error %v and output %q, want %q", err, got, want)
+			}
+		})
+	}
+}
+
+func TestXGBoostWaitStopsOnSIGTERM(t *testing.T) {
+	cmd := newXGBoostPod(t, 1, 0, 600)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // In a container, the probe ends with PID 1.
+
+	if line, err := bufio.NewReader(stdout).ReadString('\n'); !strings.HasPrefix(line, "Waiting up to 600 seconds") {
+		t.Fatalf("got error %v and output %q, want the pod to wait", err, line)
+	}
+	cmd.Process.Signal(syscall.SIGTERM)
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 143 {
+		t.Errorf("got %v, want exit code 143", err)
+	}
+}
