@@ -17,6 +17,9 @@ const volcanoQueuePatch = `spec: {runtimePatches: [{manager: m,
 func withVolcano(spec *trainer.TrainingRuntimeSpec) {
 	spec.PodGroupPolicy = &trainer.PodGroupPolicy{}
 	spec.PodGroupPolicy.Volcano = &trainer.VolcanoPodGroupPolicySource{}
+	for _, rjob := range spec.Template.Spec.ReplicatedJobs {
+		getPodSpec(spec, rjob.Name).SchedulerName = "volcano"
+	}
 }
 
 func withVolcanoQueue(queue string) specChange {
