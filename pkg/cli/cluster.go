@@ -22,6 +22,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerclient "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -36,6 +37,8 @@ type cluster struct {
 	trainer   trainerclient.TrainerV1alpha1Interface
 	core      kubernetes.Interface
 	dynamic   dynamic.Interface
+	// flags holds the flags with which the user has selected the cluster.
+	flags []string
 
 	// changed is signaled when a watched object changes. It is nil unless the command is watching for changes.
 	changed chan struct{}
@@ -53,7 +56,7 @@ func (o *options) connect() (*cluster, error) {
 	config.Burst = 200
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
 
-	c := &cluster{config: config}
+	c := &cluster{config: config, flags: o.clusterFlags()}
 	if c.namespace, _, err = o.config.ToRawKubeConfigLoader().Namespace(); err != nil {
 		return nil, err
 	}
@@ -71,6 +74,23 @@ func (o *options) connect() (*cluster, error) {
 	c.trainer = trainerclient.New(restClient)
 
 	return c, nil
+}
+
+func (o *options) clusterFlags() []string {
+	var flags []string
+	if file := *o.config.KubeConfig; file != "" {
+		flags = append(flags, "--kubeconfig="+file)
+	}
+	if name := *o.config.Context; name != "" {
+		flags = append(flags, "--context="+name)
+	}
+
+	return flags
+}
+
+// scope returns the flags that select this namespace and cluster in a suggested command, quoted for a shell.
+func (c *cluster) scope() string {
+	return launch.Quote(slices.Concat([]string{"-n", c.namespace}, c.flags))
 }
 
 // warn prints a warning, unless it is empty, or the API server or an earlier call has reported the same one.

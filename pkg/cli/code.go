@@ -175,8 +175,8 @@ func (o *changeOptions) create(ctx context.Context, c *cluster, job *trainer.Tra
 
 	if err != nil {
 		if rollbackErr := c.rollBack(ctx, job.Name, secret.Name); rollbackErr != nil {
-			c.warn(fmt.Sprintf(`TrainJob %s may exist without its code (%v): run "kubectl delete trainjob -n %s %[1]s"`,
-				job.Name, rollbackErr, c.namespace))
+			c.warn(fmt.Sprintf(`TrainJob %s may exist without its code (%v): run "kubectl delete trainjob %[1]s %[3]s"`,
+				job.Name, rollbackErr, c.scope()))
 		}
 
 		return nil, err

@@ -284,7 +284,7 @@ func (p *plan) node() *corev1.Container {
 func (c *cluster) checkSecret(ctx context.Context, name, key string) error {
 	secret, err := c.core.CoreV1().Secrets(c.namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return fmt.Errorf(`secret %q not found: create it, or select one of "kubectl get secrets -n %s"`, name, c.namespace)
+		return fmt.Errorf(`secret %q not found: create it, or select one of "kubectl get secrets %s"`, name, c.scope())
 	}
 	if err != nil {
 		return ignoreForbidden(err)

@@ -34,8 +34,8 @@ func (c *cluster) resolveRuntime(ctx context.Context, job *trainer.TrainJob, nam
 		}
 	}
 
-	return nil, fmt.Errorf(`runtime %q not found: select one of "kubectl get trainingruntimes,clustertrainingruntimes -n %s" with --runtime`,
-		name, c.namespace)
+	return nil, fmt.Errorf(`runtime %q not found: select one of "kubectl get trainingruntimes,clustertrainingruntimes %s" with --runtime`,
+		name, c.scope())
 }
 
 // getSnapshot reads a TrainJob and returns its runtime snapshot. If none exists yet, it builds one from the current runtime.
@@ -51,7 +51,7 @@ func (c *cluster) getSnapshot(ctx context.Context, name string) (o *inspect.Obje
 	case o.Runtime != nil && o.Job.Status.RuntimeSnapshot == nil:
 		snapshot, err = toSnapshot(o.Job, o.Runtime)
 	default:
-		hint := fmt.Sprintf(`it has no snapshot: run "kubectl trainjob status -n %s %s" for details`, c.namespace, name)
+		hint := fmt.Sprintf(`it has no snapshot: run "kubectl trainjob status %s %s" for details`, name, c.scope())
 		err = fmt.Errorf("failed to get the runtime for %s: %s", jobID(o.Job), describeReadErrors(o, hint))
 	}
 

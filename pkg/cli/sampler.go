@@ -72,7 +72,7 @@ func (c *cluster) findHang(ctx context.Context, objects *inspect.Objects) (strin
 		return "", errors.New("permission to create pods/exec is required")
 	}
 	if err != nil && time.Now().After(deadline) { // The connection can time out just before the context does.
-		return "", fmt.Errorf(`timed out after %s; "kubectl trainjob stacks -n %s %s" waits longer`, hangCheckTimeout, c.namespace, objects.Job.Name)
+		return "", fmt.Errorf(`timed out after %s; "kubectl trainjob stacks %s %s" waits longer`, hangCheckTimeout, objects.Job.Name, c.scope())
 	}
 
 	return textutil.FirstLine(redact.Sanitize(stacks.NewReport(workers).Hang)), nil

@@ -109,8 +109,8 @@ func (c *cluster) getPodsToSample(ctx context.Context, name string) ([]*corev1.P
 
 	pods := slices.DeleteFunc(inspect.LatestPods(objects.Pods), func(pod *corev1.Pod) bool { return !isTrainingPod(pod) })
 	if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return pod.Status.Phase == corev1.PodRunning }) {
-		return nil, fmt.Errorf(`TrainJob %s/%s has no running training pods: run "kubectl trainjob status -n %[1]s %[2]s" for details`,
-			c.namespace, name)
+		return nil, fmt.Errorf(`TrainJob %s/%s has no running training pods: run "kubectl trainjob status %[2]s %[3]s" for details`,
+			c.namespace, name, c.scope())
 	}
 
 	pods = slices.DeleteFunc(pods, func(pod *corev1.Pod) bool { return !hasWorkerHook(pod) })
