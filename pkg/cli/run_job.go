@@ -56,7 +56,7 @@ type plan struct {
 
 // newPlan returns a TrainJob that runs the program directly, so that validation sees the user's command.
 func (o *runOptions) newPlan(ctx context.Context, c *cluster, job *trainer.TrainJob, program launch.Program) (*plan, error) {
-	workdir, err := launch.ParseWorkdir(o.workdir, job.Name)
+	workdir, err := o.chooseNames(job)
 	if err != nil {
 		return nil, err
 	}
@@ -124,17 +124,23 @@ func (o *runOptions) newJob(c *cluster) (*trainer.TrainJob, error) {
 		return nil, errMultiKueue
 	}
 
-	if job.Name == "" {
-		dir, err := filepath.Abs(o.dir)
-		if err != nil {
-			return nil, err
-		}
+	return job, o.flags.apply(job)
+}
 
-		dirName := filepath.Base(dir)
-		job.Name = generateName(cmp.Or(job.GenerateName, dirName))
+// chooseNames names the TrainJob unless the user has, and returns its working directory, which can be nil.
+func (o *runOptions) chooseNames(job *trainer.TrainJob) (*launch.Workdir, error) {
+	if job.Name != "" {
+		return launch.ParseWorkdir(o.workdir, generateDirName(job))
 	}
 
-	return job, o.flags.apply(job)
+	dir, err := filepath.Abs(o.dir)
+	if err != nil {
+		return nil, err
+	}
+
+	job.Name = generateName(cmp.Or(job.GenerateName, filepath.Base(dir)))
+
+	return launch.ParseWorkdir(o.workdir, job.Name)
 }
 
 var nonAlphanumericRegexp = regexp.MustCompile(`[^a-z0-9]+`)

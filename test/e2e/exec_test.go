@@ -56,7 +56,7 @@ func testWorkdirExec(t *testing.T) {
 	p.createHostClaim("data", filepath.Join(p.dir(), "data"))
 
 	template := "--filename=" + filepath.Join(p.source, "job.yaml")
-	run := p.run(template, "--workdir=results", "--requirements=requirements.txt", "--volume=data:/data:ro", "-e", "EPOCHS=100000",
+	run := p.run(template, "--workdir=results:job", "--requirements=requirements.txt", "--volume=data:/data:ro", "-e", "EPOCHS=100000",
 		"--", "train.py").WaitFor("saved epoch 1")
 
 	// The transcript is logged for reviewers of the output.

@@ -47,7 +47,7 @@ func testLauncherWholeLog(t *testing.T) {
 	dir := filepath.Join(claim, p.job)
 	p.write("job.yaml", restrictedJob)
 
-	command := p.run("-f", filepath.Join(p.source, "job.yaml"), "--workdir=results", "--processes=2", "--memory=2Gi", "--retries=2",
+	command := p.run("-f", filepath.Join(p.source, "job.yaml"), "--workdir=results:job", "--processes=2", "--memory=2Gi", "--retries=2",
 		"--", "steps.py").WaitFor("a new directory: job on claim results", "rank 0 step 200;")
 	p.user.Start(t, "stacks", p.job).ExpectExit(0, "steps.py:")
 
@@ -132,7 +132,7 @@ func checkSavedLines(t *testing.T, dir string, rank int) {
 func testLauncherPipeline(t *testing.T) {
 	p, claim := newWorkdirProject(t)
 	dir := filepath.Join(claim, p.job)
-	command := p.run("--workdir=results", "--", "torchrun steps.py 2>&1 | tee -a log-$PET_NODE_RANK.txt").WaitFor("attempt 1 rank 0 step 10;")
+	command := p.run("--workdir=results:job", "--", "torchrun steps.py 2>&1 | tee -a log-$PET_NODE_RANK.txt").WaitFor("attempt 1 rank 0 step 10;")
 
 	p.evictPod(p.pod(0))
 	command.WaitFor("attempt 2 rank 0 step")

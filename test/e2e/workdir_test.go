@@ -130,7 +130,7 @@ func testWorkdirLoop(t *testing.T, restricted bool) {
 	p.write("requirements.txt", "--no-index\n--find-links /shared/index\nextra")
 	p.edit("train.py", "import time", "import extra, time")
 
-	command := run("--workdir=results", "--retries=1", "-e", "EPOCHS=100000").WaitFor("Directory: job on claim results", "attempt 1 saved epoch 2")
+	command := run("--workdir=results:job", "--retries=1", "-e", "EPOCHS=100000").WaitFor("Directory: job on claim results", "attempt 1 saved epoch 2")
 	harness.Must(t, os.RemoveAll(filepath.Join(p.dir(), "index")))
 	if !killProcess(t, p.pod(1), " -u train.py") {
 		t.Fatal("found no worker")
@@ -191,7 +191,7 @@ func testWorkdirEightPods(t *testing.T) {
 	plugin.WriteFile(t, data, "shard", "sample")
 	p.createHostClaim("data", data)
 
-	command := p.run("--workdir=results", "--volume=data:/trainjob/code/data:ro", "--nodes=8", "--", "cat data/shard lib/29/2999.py")
+	command := p.run("--workdir=results:job", "--volume=data:/trainjob/code/data:ro", "--nodes=8", "--", "cat data/shard lib/29/2999.py")
 	killed := map[string]bool{}
 	harness.Eventually(t, defaultTimeout, func() string {
 		staging, _ := filepath.Glob(filepath.Join(claim, "job/.trainjob/tmp/*/*"))
@@ -217,7 +217,7 @@ func testWorkdirEightPods(t *testing.T) {
 
 func testWorkdirCopy(t *testing.T) {
 	p, claim := newWorkdirProject(t)
-	p.run("--workdir=results", "--nodes=1", "--", "mkdir", "out").ExpectExit(0)
+	p.run("--workdir=results:job", "--nodes=1", "--", "mkdir", "out").ExpectExit(0)
 
 	large, err := os.Create(filepath.Join(claim, "job/out/large"))
 	harness.Must(t, err)
@@ -291,7 +291,7 @@ else:
 func testWorkdirNoRetry(t *testing.T) {
 	p, claim := newWorkdirProject(t)
 	p.write("hf.py", transformersScript)
-	p.run("--detach", "--workdir=results", "--nodes=1", "--", "hf.py").ExpectExit(0)
+	p.run("--detach", "--workdir=results:job", "--nodes=1", "--", "hf.py").ExpectExit(0)
 
 	logs := p.user.Start(t, "logs", "-f", p.job).WaitFor("saved step 40")
 	if !killProcess(t, p.pod(0), " -u hf.py") {

@@ -74,7 +74,7 @@ func run(ctx context.Context, environment nodes.Environment) error {
 
 	return demo.Run(ctx, &realTraining{
 		Demo:      demo,
-		workdir:   filepath.Join(claimDir, story.TrainJob),
+		claimDir:  claimDir,
 		downloads: filepath.Join(environment.Dir, "downloads"),
 		logs:      testbed.FollowLogs(ctx, env.Core.CoreV1().Pods(story.Namespace)),
 	})
@@ -93,7 +93,7 @@ func newRuntime(shared string) *trainer.ClusterTrainingRuntime {
 // realTraining implements story.Training. It requests a fault from the script by creating a file in its working directory.
 type realTraining struct {
 	*story.Demo
-	workdir   string
+	claimDir  string
 	downloads string
 	logs      *testbed.Logs
 	linesRead int
@@ -127,14 +127,25 @@ func (r *realTraining) printNextLine(ctx context.Context, prefix string) error {
 	})
 }
 
-func (r *realTraining) BreakGPU(context.Context, *corev1.Pod) error {
-	return os.WriteFile(filepath.Join(r.workdir, "ecc"), nil, 0o644)
+func (r *realTraining) BreakGPU(ctx context.Context, _ *corev1.Pod) error {
+	return r.requestFault(ctx, "ecc")
 }
 
-func (r *realTraining) Finish(context.Context) error {
+func (r *realTraining) Finish(ctx context.Context) error {
 	story.Heading("One rank hangs, which does use a retry. The next attempt finishes the training")
 
-	return os.WriteFile(filepath.Join(r.workdir, "hang"), nil, 0o644)
+	return r.requestFault(ctx, "hang")
+}
+
+func (r *realTraining) requestFault(ctx context.Context, name string) error {
+	job, err := r.Env.Trainer.TrainerV1alpha1().TrainJobs(story.Namespace).Get(ctx, story.TrainJob, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+
+	dir := strings.TrimPrefix(job.Annotations[trainer.AnnotationWorkdir], claim+":")
+
+	return os.WriteFile(filepath.Join(r.claimDir, dir, name), nil, 0o644)
 }
 
 func (r *realTraining) CopyResults(ctx context.Context) error {

@@ -167,6 +167,7 @@ def describe_missing(path):
     while parent and not os.path.isdir(parent):
         parent = os.path.dirname(parent)
     names = sorted(name for name in os.listdir(parent or ".") if not name.startswith("."))
+    names.sort(key=lambda name: not name.startswith(os.path.basename(path)))  # The directory of a run can have a suffix.
     listing = ", ".join(names[:20]) + (", ..." if len(names) > 20 else "")
     return f"{path} not found: {os.path.abspath(parent)} contains {listing or 'no files'}"
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -150,6 +151,18 @@ func (c *Command) ExpectExit(code int, texts ...string) *Command {
 	}
 
 	return c
+}
+
+// Find returns the text that the last group of a regular expression matches in the output so far, such as a suggested command.
+func (c *Command) Find(pattern string) string {
+	c.t.Helper()
+
+	groups := regexp.MustCompile(pattern).FindStringSubmatch(c.Output())
+	if groups == nil {
+		c.t.Fatalf("the output of kubectl trainjob %q does not match %q:\n%s", c.args, pattern, c.Output())
+	}
+
+	return groups[len(groups)-1]
 }
 
 func (c *Command) findMissing(texts []string) string {
