@@ -93,7 +93,7 @@ func (o *rerunOptions) rerun(ctx context.Context, c *cluster, old string) error 
 
 		workdir := renewWrapper(newJob)
 		recordWorkdir(newJob, workdir)
-		warning, err := c.checkWorkdirInUse(ctx, newJob, workdir)
+		warning, err := o.waitForWorkdir(ctx, c, newJob, workdir)
 		if err != nil {
 			return err
 		}
