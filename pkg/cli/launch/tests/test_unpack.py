@@ -88,6 +88,19 @@ class UnpackTest(PodTest):
         self.root.pack({})
         self.run_pod("4", "grep saved config.yaml")
 
+    def test_script_that_was_edited_on_the_claim(self):
+        upload = {"train.py": "1", "run.sh": "1", "config.yaml": "1"}
+        self.root.pack(upload)
+        self.run_pod("a", "printf 2 | tee train.py run.sh config.yaml")
+        self.assert_conflict("b", "train.py, run.sh")
+        self.run_pod("a", "grep 2 train.py")
+
+        # The user fetches one script, and renames the other.
+        self.root.pack({**upload, "train.py": "2"})
+        (self.root.dir / "run.sh").rename(self.root.dir / "run.old")
+        self.run_pod("c")
+        self.assertEqual(self.root.files(), {"train.py": "2", "run.sh": "1", "run.old": "2", "config.yaml": "2"})
+
     def test_upload_below_a_file_of_the_program(self):
         self.run_pod("a", "touch lib")
         self.root.pack({"lib/": "", "lib/a.py": "1"})
