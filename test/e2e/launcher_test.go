@@ -48,14 +48,14 @@ func testLauncherWholeLog(t *testing.T) {
 	p.write("job.yaml", restrictedJob)
 
 	command := p.run("-f", filepath.Join(p.source, "job.yaml"), "--workdir=results:job", "--processes=2", "--memory=2Gi", "--retries=2",
-		"--", "steps.py").WaitFor("a new directory: job on claim results", "rank 0 step 200;")
+		"--", "steps.py").WaitFor("job on claim results (first used by", "rank 0 step 200;")
 	p.user.Start(t, "stacks", p.job).ExpectExit(0, "steps.py:")
 
 	// waitForSteps waits until the latest pods train, and have reached a step.
 	waitForSteps := func(step int) {
 		t.Helper()
 		before := len(command.Stdout())
-		pattern := regexp.MustCompile(`(?s)a new directory.* rank 0 step \d+;`)
+		pattern := regexp.MustCompile(`(?s)Working directory: .* rank 0 step \d+;`)
 		harness.Eventually(t, trainingTimeout, func() string {
 			if !pattern.MatchString(command.Stdout()[before:]) {
 				return "training has not restarted"
@@ -92,7 +92,7 @@ func testLauncherWholeLog(t *testing.T) {
 	copied := t.TempDir()
 	p.user.Start(t, "cp", "-f", filepath.Join(p.source, "job.yaml"), "--runtime", p.runtime, "--workdir=results:job", "trainjob-logs", copied).
 		ExpectExit(0)
-	expectMatches(t, readFile(t, copied, "trainjob-logs/job/pod-1-attempt-001.log"), "^This TrainJob started", "KeyError: 'label'")
+	expectMatches(t, readFile(t, copied, "trainjob-logs/job/pod-1-attempt-001.log"), "^Working directory: ", "KeyError: 'label'")
 	expectMatches(t, readFile(t, copied, "trainjob-logs/job/pod-0-attempt-002.log"), "rank 0 saved on SIGTERM")
 }
 
@@ -191,7 +191,7 @@ func testLauncherConflict(t *testing.T) {
 	})
 	p.write("version.sh", "echo version 1")
 	plugin.WriteFile(t, claim, "old/version.sh", "echo version 1")
-	p.run("--workdir=results:old", "--", "sh", "version.sh").ExpectExit(0, "an existing directory: old", "version 1")
+	p.run("--workdir=results:old", "--", "sh", "version.sh").ExpectExit(0, "old on claim results (has files from before", "version 1")
 
 	p.job = "edited"
 	p.write("version.sh", "echo version 2")

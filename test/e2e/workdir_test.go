@@ -155,7 +155,7 @@ func testWorkdirLoop(t *testing.T, restricted bool) {
 
 	p.job = "fixed"
 	p.write(".trainjobignore", "snapshot.pt")
-	second := run("--workdir=results:job", "--nodes=3").ExpectExit(0, "an existing directory", "version 2, attempt 1: 3 processes")
+	second := run("--workdir=results:job", "--nodes=3").ExpectExit(0, "has files from before", "version 2, attempt 1: 3 processes")
 	t.Log(second.Output())
 
 	starts := regexp.MustCompile(`start at epoch (\d+)`).FindAllString(command.Stdout()+second.Stdout(), -1)

@@ -6,7 +6,7 @@ import unittest
 
 from pods import PodTest
 
-FIRST_LINE = "This TrainJob started in a new directory: a/b on claim results\n"
+FIRST_LINE = "Working directory: a/b on claim results (first used by this TrainJob)\n"
 CAN_MOUNT = subprocess.call("unshare --mount true", shell=True, stderr=subprocess.DEVNULL) == 0
 
 

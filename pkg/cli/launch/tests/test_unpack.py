@@ -40,11 +40,11 @@ class UnpackTest(PodTest):
         self.assertEqual(self.root.files(), before)
 
     def test_first_line_describes_the_directory(self):
-        for run, kind in ("a", "a new"), ("a", "a new"), ("b", "an existing"):
-            self.assertEqual(self.run_pod(run, "touch result"), f"This TrainJob started in {kind} directory: a/b on claim results\n")
+        for run, origin in ("a", "first used by"), ("a", "first used by"), ("b", "has files from before"):
+            self.assertEqual(self.run_pod(run, "touch result"), f"Working directory: a/b on claim results ({origin} this TrainJob)\n")
 
         shutil.rmtree(self.root.dir / ".trainjob")
-        self.assertIn("an existing directory", self.run_pod("c"))
+        self.assertIn("has files from before", self.run_pod("c"))
 
     def test_files_of_the_program_are_kept(self):
         self.root.pack({"train.py": "1", "model": "1", "log": "1", "gone": "1", "out/": "", "out/a": "1"})
