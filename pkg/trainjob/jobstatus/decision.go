@@ -113,8 +113,12 @@ func controllerRestartMessage(status *trainer.TrainJobStatus) string {
 		noun = "a failure"
 	}
 
-	return fmt.Sprintf("%s. Restarting after %s (attempt %d, %d of %d retries used)",
-		trainjob.DescribeFailure(f), noun, status.Restarts+1, status.Recovery.CountedFailures, *status.Lifecycle.BackoffLimit)
+	counts := fmt.Sprintf("attempt %d", status.Restarts+1)
+	if limit := *status.Lifecycle.BackoffLimit; limit > 0 {
+		counts += fmt.Sprintf(", %d of %d retries used", status.Recovery.CountedFailures, limit)
+	}
+
+	return fmt.Sprintf("%s. Restarting after %s (%s)", trainjob.DescribeFailure(f), noun, counts)
 }
 
 // restartingMessage returns the status message between two attempts.
