@@ -23,13 +23,28 @@ func printSource(w *writer, source inspect.Source) {
 	printField(w, "Directory", source.Directory())
 }
 
-// printRetryHint prints how to continue after a failure that was not retried, because the user has not requested retries.
+// printRetryHint prints how to continue after a deadline, or after a failure for which the user has not requested retries.
 func printRetryHint(w *writer, s *inspect.Status) {
-	lackedRetries := s.State == trainer.TrainJobFailed && s.Recovery.CountedFailures > 0 && ptr.Equal(s.BackoffLimit, new(int32(0)))
-	if lackedRetries && s.Source.Workdir != "" {
-		w.printf("\nIf the script resumes from a checkpoint, continue in the same directory by adding these flags to your run command:\n")
-		w.printf("  --workdir %s --retries 3\n", launch.Quote([]string{collapseWhitespace(s.Source.Workdir)}))
+	if s.State != trainer.TrainJobFailed || s.Source.Workdir == "" {
+		return
 	}
+
+	// Another run would fail in the same way, and the failure has its own advice.
+	if f := s.LastFailure; f != nil && ptr.Deref(f.ExitCode, 0) == launch.ExitNotUnpacked {
+		return
+	}
+
+	lackedRetries := s.Recovery.CountedFailures > 0 && ptr.Equal(s.BackoffLimit, new(int32(0)))
+	if lackedRetries || s.Reason == trainer.ReasonDeadlineExceeded {
+		w.printf("\nIf the script resumes from a checkpoint, you can continue in the same directory.\n")
+		w.printf("%s%s\n", describeHowToContinue(s.Source), textIf(lackedRetries, " --retries 3"))
+	}
+}
+
+// describeHowToContinue returns how to start another run in the directory of a TrainJob. The text ends with a line of flags.
+func describeHowToContinue(source inspect.Source) string {
+	return "Repeat your run command, change or omit any --name, and put this directly before the -- and the script:\n" +
+		"  --workdir " + launch.Quote([]string{collapseWhitespace(source.Workdir)})
 }
 
 // maxFailureLines is the maximum number of lines to print from the end of a termination message.

@@ -32,9 +32,9 @@ func newRerunCommand(parent *options) *cobra.Command {
 		Use:   "rerun NAME...",
 		Short: "Create a new TrainJob from an existing one",
 		Long: `Create a new TrainJob with the spec of an existing one and the current version of its runtime.
-Code that the run command has uploaded is copied. With --workdir CLAIM, the copy gets a new directory.
-With --workdir CLAIM:DIR, it continues in the same one. The copy gets new, empty claims from the runtime's
-volumeClaimPolicies.
+Code that the run command has uploaded is copied. The copy starts over in a new directory, unless the
+original was created with "run --workdir CLAIM:DIR". To continue from the checkpoints of any run, use
+that command instead. The copy gets new, empty claims from the runtime's volumeClaimPolicies.
 
 Fields that are managed by other controllers are not copied. These include owner references,
 finalizers, spec fields set by Kueue, and prefixed labels and annotations (for example, from
@@ -123,7 +123,8 @@ func (o *rerunOptions) rerun(ctx context.Context, c *cluster, old string) error 
 func (o *rerunOptions) printDirectory(original, copied inspect.Source) {
 	printField(o.stderr, "Directory", copied.Directory())
 	if original.Workdir != copied.Workdir {
-		printField(o.stderr, "", "It is new. To continue from the original's files instead, use run --workdir "+original.Workdir)
+		o.stderr.printf("The directory is new. To continue from the original's files instead, delete the copy.\n")
+		o.stderr.printf("%s\n", describeHowToContinue(original))
 	}
 }
 

@@ -35,7 +35,7 @@ NEW = {"train.py": "2", "same": "1", "lib/": "", "lib/a": "2", "conf/": "", "con
 class UnpackTest(PodTest):
     def assert_conflict(self, run, names):
         before = self.root.files()
-        output = self.run_pod(run, "touch started", code=1)
+        output = self.run_pod(run, "touch started", code=125)
         self.assertRegex(output, rf"^Error: .* something else wrote: {names}\. .*an empty directory.*\n$")
         self.assertEqual(self.root.files(), before)
 
