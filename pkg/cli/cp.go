@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/trainjob/controller/pkg/cli/archive"
 	"github.com/trainjob/controller/pkg/cli/transfer"
@@ -21,6 +24,8 @@ import (
 // copyOptions holds the flags and arguments of the cp command.
 type copyOptions struct {
 	directoryOptions
+	// name is the TrainJob, or "".
+	name   string
 	source string
 	dest   transfer.Destination
 }
@@ -33,8 +38,9 @@ func newCopyCommand(parent *options) *cobra.Command {
 		Long: `Copy a file or directory from the working directory of a TrainJob that the run command has created.
 
 If DEST is a directory, the copy is created in it. The copy of a directory has only results: it omits
-the uploaded files that are unchanged. Each file is verified before it replaces a local one, and
-nothing is written outside of DEST or below a .git.
+the uploaded files that are unchanged. An uploaded file that has changed never replaces a local file
+that differs, unless you name it. Other files replace local ones after they have been verified.
+Nothing is written outside of DEST or below a .git.
 
 Copy to a place outside of your project. Otherwise, the next run uploads the results again.
 
@@ -71,6 +77,7 @@ func (o *copyOptions) run(ctx context.Context, source, dest string) error {
 	}
 
 	var err error
+	o.name = parseJobName(name)
 	o.source = cmp.Or(file, ".")
 	o.dest, err = transfer.NewDestination(o.source, dest)
 	if err != nil {
@@ -82,7 +89,7 @@ func (o *copyOptions) run(ctx context.Context, source, dest string) error {
 		return err
 	}
 
-	d, err := o.findDirectory(ctx, c, parseJobName(name))
+	d, err := o.findDirectory(ctx, c, o.name)
 	if err != nil {
 		return err
 	}
@@ -121,8 +128,9 @@ func (o *copyOptions) copyFromPod(ctx context.Context, c *cluster, pod *corev1.P
 		if result.Omitted > 0 {
 			o.stderr.printf("Omitted %s (to copy one, name it)\n", pluralize(result.Omitted, "unchanged uploaded file"))
 		}
-
-		return nil
+	}
+	if !errors.Is(err, transfer.ErrIncomplete) {
+		return errors.Join(err, o.keptFilesError(c, sets.List(result.Kept)))
 	}
 
 	select {
@@ -134,6 +142,19 @@ func (o *copyOptions) copyFromPod(ctx context.Context, c *cluster, pod *corev1.P
 	}
 
 	return err
+}
+
+// keptFilesError returns how to fetch the files that did not replace local ones, or nil if there are none.
+func (o *copyOptions) keptFilesError(c *cluster, names []string) error {
+	var errs []error
+	for _, name := range names {
+		local := filepath.Join(o.dest.String(), name)
+		command := o.suggest(c, "cp", o.workdir, o.name+":"+path.Join(o.source, name), local+".remote")
+		errs = append(errs, fmt.Errorf("kept your %s, which differs from the version that changed in the cluster. "+
+			"To fetch that version next to yours, run:\n  %s", local, command))
+	}
+
+	return errors.Join(errs...)
 }
 
 // newProgressBar returns a function that draws the progress of a transfer that takes longer than a moment.

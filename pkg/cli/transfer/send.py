@@ -47,9 +47,9 @@ def read_chunks(file, size):
         yield chunk
 
 
-def send_file(file, name):
+def send_file(file, name, records):
     before = os.fstat(file.fileno())
-    send_header(name, tarfile.REGTYPE, size=before.st_size, mode=stat.S_IMODE(before.st_mode))
+    send_header(name, tarfile.REGTYPE, size=before.st_size, mode=stat.S_IMODE(before.st_mode), pax_headers=records)
     sent = hashlib.sha256()
     for chunk in read_chunks(file, before.st_size):
         sent.update(chunk)
@@ -119,7 +119,10 @@ def fingerprint(path, info):
 
 
 def walk_results(source, top, on_error, on_omitted):
-    """Is like walk, but omits the unchanged uploads below source. The user may have edited the originals since."""
+    """Is like walk, but omits the unchanged uploads below source. The user may have edited the originals since.
+
+    It also yields whether each path is an upload that has changed.
+    """
     root = pathlib.Path(os.path.realpath(source))
     uploads = {}  # The source can be inside the directory of a run, or contain several.
     for directory in root.parents:
@@ -131,13 +134,13 @@ def walk_results(source, top, on_error, on_omitted):
         if stat.S_ISDIR(info.st_mode):
             add_uploads(uploads, root / name)
 
-        uploaded = uploads.get(root / name)
-        if name == "." or not uploaded or fingerprint(path, info) not in uploaded:
+        uploaded = None if name == "." else uploads.get(root / name)
+        if not uploaded or fingerprint(path, info) not in uploaded:
             yield from parents
-            yield path, name, info
+            yield path, name, info, bool(uploaded)
             parents = []
         elif stat.S_ISDIR(info.st_mode):
-            parents.append((path, name, info))
+            parents.append((path, name, info, False))
         else:
             on_omitted(name)
 
@@ -181,20 +184,21 @@ def send(directory, source):
         return
 
     results = walk_results(source, top, lambda _: None, lambda _: None)
-    send_message("total", sum(info.st_size for _, _, info in results if stat.S_ISREG(info.st_mode)))
+    send_message("total", sum(info.st_size for _, _, info, _ in results if stat.S_ISREG(info.st_mode)))
 
     omitted = []
-    for path, name, info in walk_results(source, top, report, omitted.append):
+    for path, name, info, is_changed_upload in walk_results(source, top, report, omitted.append):
+        records = {"TRAINJOB.uploaded": "true"} if is_changed_upload else {}
         try:
             if is_git(name):
                 send_message("warning", f"{path} was skipped, because it can make git run commands")
             elif stat.S_ISDIR(info.st_mode):
                 send_header(name, tarfile.DIRTYPE)
             elif stat.S_ISLNK(info.st_mode):
-                send_header(name, tarfile.SYMTYPE, linkname=read_link(path, source))
+                send_header(name, tarfile.SYMTYPE, linkname=read_link(path, source), pax_headers=records)
             elif stat.S_ISREG(info.st_mode):
                 with open(path, "rb", buffering=0) as file:
-                    send_file(file, name)
+                    send_file(file, name, records)
             else:
                 send_message("failed" if name == "." else "warning", f"{path} is not a regular file, and was skipped")
         except (FileNotFoundError, PermissionError) as error:
