@@ -118,7 +118,7 @@ func (o *execOptions) run(ctx context.Context, name string) error {
 		}
 
 		// Never try another pod after an error: the command may have had its effect.
-		return o.runInPod(ctx, c, pod, d.settings, "the attempt has ended, or the pod is out of memory")
+		return o.runInPod(ctx, c, pod, d.settings, launch.EnterOptions{}, "the attempt has ended, or the pod is out of memory")
 	}
 
 	if o.index >= 0 {
@@ -126,14 +126,43 @@ func (o *execOptions) run(ctx context.Context, name string) error {
 	}
 
 	return o.withHelperPod(ctx, c, d, helper{command: "exec", memory: memory, writable: true}, func(pod *corev1.Pod) error {
-		return o.runInPod(ctx, c, pod, d.settings, fmt.Sprintf("if it needs more than %s, raise --memory", &memory))
+		enter := launch.EnterOptions{SpareHome: helperHome, MissingHint: o.missingDirectoryHint(c, d)}
+		return o.runInPod(ctx, c, pod, d.settings, enter, fmt.Sprintf("if it needs more than %s, raise --memory", &memory))
 	})
 }
 
+// missingDirectoryHint returns what to do if a directory does not exist.
+func (o *execOptions) missingDirectoryHint(c *cluster, d *workingDirectory) string {
+	workdir := d.settings.Workdir
+	if workdir == nil {
+		return ""
+	}
+
+	args := []string{"--"}
+	if d.job != nil {
+		args = []string{d.job.Name, "--"} // It determines the user who owns the directory.
+	}
+	inClaim := o.suggest(c, "exec", workdir.Claim+":.", args...)
+
+	return fmt.Sprintf("  To list the directories: %[1]s ls\n  To create this one:      %[1]s mkdir -p %[2]s",
+		inClaim, launch.Quote([]string{"./" + workdir.Dir}))
+}
+
 // runInPod runs the command once, and returns an exitError if it fails. killedHint explains a SIGKILL in this pod.
-func (o *execOptions) runInPod(ctx context.Context, c *cluster, pod *corev1.Pod, settings launch.Settings, killedHint string) error {
+func (o *execOptions) runInPod(
+	ctx context.Context, c *cluster, pod *corev1.Pod, settings launch.Settings, enter launch.EnterOptions, killedHint string,
+) error {
 	err := o.connectStreams(ctx, func(streams remotecommand.StreamOptions) error {
-		return c.execute(ctx, pod.Name, settings.Enter(o.command), streams)
+		if streams.Stdin != nil && !streams.Tty {
+			wrapped := launch.EndInputAtExit(streams.Stdin, streams.Stderr)
+			defer wrapped.Stdin.Close()
+
+			streams.Stdin = wrapped.Stdin
+			streams.Stderr = wrapped.Stderr
+			enter.ExitMarker = wrapped.ExitMarker
+		}
+
+		return c.execute(ctx, pod.Name, settings.Enter(o.command, enter), streams)
 	})
 
 	if exit, ok := errors.AsType[utilexec.CodeExitError](err); ok {

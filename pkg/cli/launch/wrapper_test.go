@@ -73,9 +73,9 @@ func TestLauncher(t *testing.T) {
 
 	settings := Settings{Name: "gpt", Workdir: &Workdir{Claim: "results", Dir: "a/b"}}
 	output := run(append(settings.Wrapper(), "ls", "train.py"))
-	log := run(settings.Enter([]string{"sh", "-c", "cat " + LogDir + "/gpt/*"}))
+	log := run(settings.Enter([]string{"sh", "-c", "cat " + LogDir + "/gpt/*"}, EnterOptions{}))
 	for _, got := range []string{output, log} {
-		if !strings.Contains(got, "a/b on claim results\n") || !strings.Contains(got, "train.py\n") {
+		if !strings.Contains(got, "a/b on claim results ") || !strings.Contains(got, "train.py\n") {
 			t.Errorf("got %q, want the directory and the uploaded file", got)
 		}
 	}

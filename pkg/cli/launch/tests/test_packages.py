@@ -1,4 +1,5 @@
 import io
+import json
 import pathlib
 import subprocess
 import sys
@@ -79,9 +80,9 @@ class PackagesTest(PodTest):
     def install(self, run, command=PRINT_VERSION, **fields):
         return self.run_pod(run, command, requirements="requirements.txt", **fields)
 
-    def enter(self, run, command, code=0):
+    def enter(self, run, command, code=0, **options):
         script = (SOURCE / "trainjob_launcher/enter.py").read_text()
-        return self.finish(self.spawn([sys.executable, "-I", "-S", "-c", script, self.root.dir, run, *command]), code)
+        return self.finish(self.spawn([sys.executable, "-I", "-S", "-c", script, self.root.dir, run, json.dumps(options), *command]), code)
 
     def test_error(self):
         self.root.pack({"requirements.txt": "not a requirement"})
@@ -123,6 +124,12 @@ class PackagesTest(PodTest):
             self.assertIn("version 1\n", self.install(run))
             if run == "1":
                 (index / WHEEL).unlink()
+
+    def test_enter_with_a_read_only_home(self):
+        self.root.dir.mkdir(parents=True)
+        output = self.enter("", ["sh", "-c", "touch ~/history; python3 -m site --user-base || true"], spareHome=str(self.root.path))
+        self.assertEqual(output, "/proc/none/.local\n")
+        self.assertTrue((self.root.path / "history").exists())
 
     def test_enter_without_a_run(self):
         self.assertIn("Error: cannot enter", self.enter("", ["true"], code=1))
