@@ -211,10 +211,7 @@ func (o *runOptions) validate(ctx context.Context, c *cluster, p *plan) error {
 		return review.Errors.ToAggregate()
 	}
 
-	if breaksSDK(p.node().Resources.Limits) {
-		c.warn("the limits have neither a CPU nor an accelerator, so the Kubeflow SDK's list_jobs() fails in this namespace while the " +
-			"pods exist: if anyone uses it here, set spec.trainer.resourcesPerNode.limits.cpu with -f")
-	}
+	o.warnAboutSDK(ctx, c, p)
 
 	if err := c.checkReferences(ctx, p); err != nil {
 		return err
@@ -238,6 +235,28 @@ func (o *runOptions) validate(ctx context.Context, c *cluster, p *plan) error {
 	}
 
 	return nil
+}
+
+// warnAboutSDK warns if the limits that the user has set would break the Kubeflow SDK for everyone in the namespace.
+func (o *runOptions) warnAboutSDK(ctx context.Context, c *cluster, p *plan) {
+	limits := p.node().Resources.Limits
+	requested := ptr.Deref(p.job.Spec.Trainer.ResourcesPerNode, corev1.ResourceRequirements{})
+	if len(requested.Limits) == 0 || !breaksSDK(limits) {
+		return
+	}
+
+	ranges, err := c.core.CoreV1().LimitRanges(c.namespace).List(ctx, metav1.ListOptions{})
+	if err != nil || slices.ContainsFunc(ranges.Items, addsCPULimit) {
+		return
+	}
+
+	c.warn("the Kubeflow SDK's list_jobs() fails in a namespace in which a training pod has limits, but none for CPUs or GPUs" +
+		textIf(o.flags.cpu != "", " (--cpu is only a request)") + ": if anyone uses the SDK here, " +
+		textIf(o.flags.memory != "" && len(limits) == 1, "omit --memory, or ") + "set spec.trainer.resourcesPerNode.limits.cpu with -f")
+}
+
+func addsCPULimit(limitRange corev1.LimitRange) bool {
+	return slices.ContainsFunc(limitRange.Spec.Limits, func(item corev1.LimitRangeItem) bool { return !item.Default.Cpu().IsZero() })
 }
 
 // breaksSDK reports whether the Kubeflow SDK raises an error for a container, because it finds no device among the limits.
