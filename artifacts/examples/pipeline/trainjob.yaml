@@ -1,9 +1,11 @@
 # Trains a digit classifier with the runtime in runtime.yaml. It needs a default StorageClass, and a
 # Secret pipeline-upload whose key url accepts a PUT request, such as a presigned URL of an object store.
+# Submit it with kubectl create.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: TrainJob
 metadata:
-  name: pipeline
+  # A reused name would reuse the retained claim, and upload the model of the earlier run.
+  generateName: pipeline-
 spec:
   runtimeRef:
     kind: TrainingRuntime

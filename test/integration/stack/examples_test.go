@@ -221,6 +221,32 @@ func TestExamples(t *testing.T) {
 	}
 }
 
+// A second submission of the pipeline must not find the model of the first.
+func TestPipelineExampleGetsNewClaim(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	shell := env.NewShell(t)
+	run := func(prefix, name string) string {
+		commands := harness.Commands(t, "tasks/data.md", prefix)
+		return shell.Run(t, strings.NewReplacer("kubectl", "kubectl -n "+namespace, "pipeline-x7k2p", name).Replace(commands))
+	}
+
+	run("kubectl apply -f artifacts/examples/pipeline", "")
+	var names []string
+	for range 2 {
+		run("kubectl create -f artifacts/examples/pipeline", "")
+		name := strings.TrimSpace(env.Kubectl(t, "-n", namespace, "get", "trainjobs", "-o", "jsonpath={.items[0].metadata.name}"))
+		env.Kubectl(t, "-n", namespace, "wait", "--for=create", "pvc/workspace-"+name, "--timeout="+harness.Timeout.String())
+		run("kubectl delete trainjob", name)
+		names = append(names, name)
+	}
+
+	run("kubectl delete pvc", names[0])
+	if claims := run("kubectl get pvc", ""); strings.Contains(claims, names[0]) || !strings.Contains(claims, " "+names[1]) {
+		t.Errorf("got these claims, want only that of TrainJob %s:\n%s", names[1], claims)
+	}
+}
+
 // copyExampleToNamespace writes a copy of an example with a different namespace and returns its path.
 func copyExampleToNamespace(t *testing.T, file, namespace string) string {
 	t.Helper()
