@@ -35,6 +35,9 @@ func TestPluginWorkdir(t *testing.T) {
 		"EightPods":  testWorkdirEightPods,
 		"Copy":       testWorkdirCopy,
 		"Exec":       testWorkdirExec,
+		"Continue":   testWorkdirContinue,
+		"Edits":      testWorkdirEdits,
+		"Upload":     testWorkdirUpload,
 		"NoRetry":    testWorkdirNoRetry,
 		"Documented": testWorkdirDocumented,
 	} {

@@ -2,9 +2,11 @@ package kueue
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
@@ -89,6 +91,25 @@ func TestPluginSuspend(t *testing.T) {
 
 	shell.Run(t, getCommands(administrator(namespace), "resume")[1])
 	waitForRunningInPool(t, namespace, "a", "spot", 3)
+}
+
+// Kueue rewrites the patches of a TrainJob, and its API types lack the grace period.
+func TestPluginRunGracePeriod(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
+	dir := t.TempDir()
+	plugin.WriteFile(t, dir, "train.py", "")
+
+	administrator(namespace).Start(t, "run", "--dir", dir, "--name=a", "--runtime", harness.RuntimeName, "--queue", harness.KueueQueue,
+		"--grace-period=5m", "train.py").WaitFor("Running\n")
+
+	pod := env.WaitForPods(t, namespace, "a", 2)[0].Spec
+	timeout := corev1.EnvVar{Name: "TORCH_ELASTIC_SHUTDOWN_TIMEOUT", Value: "300"}
+	if got := *pod.TerminationGracePeriodSeconds; got != 300 || !slices.Contains(pod.Containers[0].Env, timeout) {
+		t.Errorf("got a grace period of %d seconds and the environment %v, want 300 for the pod and torchrun", got, pod.Containers[0].Env)
+	}
 }
 
 func administrator(namespace string) plugin.User {
