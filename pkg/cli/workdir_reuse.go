@@ -136,7 +136,7 @@ func (c *cluster) listStoppingPods(ctx context.Context, workdir *launch.Workdir,
 
 	return slices.DeleteFunc(pods, func(pod corev1.Pod) bool {
 		node := ptr.Deref(framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode), corev1.Container{})
-		settings, _ := launch.ParseWrapper(node.Command)
+		settings, _ := launch.FindWrapper(node.Command)
 
 		// kubectl delete returns before the garbage collector has reached the pods, so they may have no deletion timestamp yet.
 		continues := pod.DeletionTimestamp == nil && activeRuns.Has(settings.ID)

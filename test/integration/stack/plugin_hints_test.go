@@ -67,10 +67,12 @@ func TestPluginStopAndContinue(t *testing.T) {
 	}
 }
 
+// The pod never stops. With XGBoost, its command does not start with the launcher.
 func TestPluginRunOutwaitsGracePeriod(t *testing.T) {
 	t.Parallel()
 	p := newProjectWithClaim(t)
-	p.run(t, "--name=old --workdir=data:a --grace-period=1s train.py").WaitFor("Running\n")
+	env.NewNamedRuntime(t, p.Namespace, "xgboost", harness.WithHeldPods(testbed.Runtime("xgboost-distributed")))
+	p.run(t, "--name=old --runtime=xgboost --nodes=2 --workdir=data:a --grace-period=1s train.py").WaitFor("Running\n")
 	env.Kubectl(t, "-n", p.Namespace, "delete", "trainjob", "old", "--cascade=orphan")
 
 	p.run(t, "--workdir=data:a --detach train.py").ExpectExit(0, "has not stopped within its grace period")
