@@ -20,24 +20,11 @@ import (
 // those nodes away.
 func TestCopyPodIsScheduled(t *testing.T) {
 	env.ProvisionVolumes(t)
-	dir := t.TempDir()
-	plugin.WriteFile(t, dir, "train.py", "print(1)")
 
 	users := map[string]plugin.User{}
 	run := func(name, namespace string, spec trainer.TrainingRuntimeSpec, flags ...string) {
-		env.NewRuntime(t, namespace, spec)
-		_, err := env.Core.CoreV1().PersistentVolumeClaims(namespace).Create(t.Context(), &corev1.PersistentVolumeClaim{
-			ObjectMeta: metav1.ObjectMeta{Name: "results"},
-			Spec: corev1.PersistentVolumeClaimSpec{
-				AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany},
-				Resources:   corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *newQuantity(1)}},
-			},
-		}, metav1.CreateOptions{})
-		harness.Must(t, err)
-
-		users[name] = plugin.NewEditor(t, &env, namespace)
-		args := []string{"run", "--dir", dir, "--name=a", "--runtime", harness.RuntimeName, "--gpus=1", "--workdir=results", "--detach"}
-		users[name].Start(t, slices.Concat(args, flags, []string{"--", "train.py"})...).ExpectExit(0)
+		users[name] = newResearcher(t, namespace, spec)
+		startRun(t, users[name], append(flags, "--detach")...).ExpectExit(0)
 	}
 
 	selectsGPUNodes := builders.TorchSpec()
@@ -51,6 +38,10 @@ func TestCopyPodIsScheduled(t *testing.T) {
 	namespace = env.Namespace(t)
 	createCPUAndGPUQueue(t, namespace)
 	run("default queue", namespace, builders.TorchSpec(), "--queue=default")
+
+	namespace = env.Namespace(t)
+	createGPUOnlyQueue(t, namespace)
+	run("queue with quota only for GPUs", namespace, builders.TorchSpec(), "--queue", harness.KueueQueue)
 
 	for _, user := range users {
 		env.WaitForState(t, user.Namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
@@ -67,7 +58,7 @@ func TestCopyPodIsScheduled(t *testing.T) {
 	})
 	for name, user := range users {
 		t.Run(name+" with only CPU nodes", func(t *testing.T) {
-			if node := startCopyPod(t, user); !slices.Contains(cluster.CPUNodes, node) {
+			if node := startCopyPod(t, user).Spec.NodeName; !slices.Contains(cluster.CPUNodes, node) {
 				t.Errorf("got node %s, want a CPU node", node)
 			}
 		})
@@ -85,8 +76,40 @@ func createCPUAndGPUQueue(t *testing.T, namespace string) {
 	env.NewShell(t).Run(t, rename.Replace(page))
 }
 
-// startCopyPod runs cp until its pod is scheduled, and returns the node. Simulated pods cannot send files.
-func startCopyPod(t *testing.T, user plugin.User) string {
+// newResearcher creates a runtime and the claim "results", and returns a user with the edit role.
+func newResearcher(t *testing.T, namespace string, spec trainer.TrainingRuntimeSpec) plugin.User {
+	t.Helper()
+	env.NewRuntime(t, namespace, spec)
+	_, err := env.Core.CoreV1().PersistentVolumeClaims(namespace).Create(t.Context(), &corev1.PersistentVolumeClaim{
+		ObjectMeta: metav1.ObjectMeta{Name: "results"},
+		Spec: corev1.PersistentVolumeClaimSpec{
+			AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany},
+			Resources:   corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *newQuantity(1)}},
+		},
+	}, metav1.CreateOptions{})
+	harness.Must(t, err)
+
+	return plugin.NewEditor(t, &env, namespace)
+}
+
+// startRun runs a script as TrainJob "a", with a GPU and a directory on the claim "results".
+func startRun(t *testing.T, user plugin.User, flags ...string) *plugin.Command {
+	t.Helper()
+	dir := t.TempDir()
+	plugin.WriteFile(t, dir, "train.py", "print(1)")
+	args := []string{"run", "--dir", dir, "--name=a", "--runtime", harness.RuntimeName, "--gpus=1", "--workdir=results"}
+
+	return user.Start(t, slices.Concat(args, flags, []string{"--", "train.py"})...)
+}
+
+// startCopyPod runs cp until its pod is scheduled, and returns the pod. Simulated pods cannot send files.
+func startCopyPod(t *testing.T, user plugin.User) *corev1.Pod {
+	t.Helper()
+	return waitForHelperPod(t, user, func() *plugin.Command { return user.Start(t, "cp", "a:.", t.TempDir()) })
+}
+
+// waitForHelperPod starts a command, and interrupts it once a new helper pod is scheduled.
+func waitForHelperPod(t *testing.T, user plugin.User, start func() *plugin.Command) *corev1.Pod {
 	t.Helper()
 	pods := env.Core.CoreV1().Pods(user.Namespace)
 	changes, err := pods.Watch(t.Context(), metav1.ListOptions{
@@ -96,14 +119,15 @@ func startCopyPod(t *testing.T, user plugin.User) string {
 	harness.Must(t, err)
 	defer changes.Stop()
 
-	command := user.Start(t, "cp", "a:.", t.TempDir())
+	command := start()
 	defer command.Interrupt()
+	output := command.WaitFor("Starting pod ").Output()
 	for change := range changes.ResultChan() {
-		if pod, ok := change.Object.(*corev1.Pod); ok && pod.Spec.NodeName != "" && pod.DeletionTimestamp == nil {
-			return pod.Spec.NodeName
+		if pod, ok := change.Object.(*corev1.Pod); ok && pod.Spec.NodeName != "" && strings.Contains(output, pod.Name) {
+			return pod
 		}
 	}
 
 	t.Fatalf("the pod was not scheduled:\n%s", command.Output())
-	return ""
+	return nil
 }

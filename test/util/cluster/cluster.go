@@ -27,6 +27,8 @@ type Cluster struct {
 	probe     *http.Client
 	// kueueCRDPort is the conversion webhook port in the installed Kueue CRDs, or 0 if they are not installed.
 	kueueCRDPort int
+	// kueueRequiresQueue is Kueue's manageJobsWithoutQueueName.
+	kueueRequiresQueue bool
 
 	mu        sync.Mutex
 	complete  bool // whether the initial startup has finished

@@ -66,6 +66,7 @@ clientConnection: {qps: 500, burst: 500}
 controller:
   groupKindConcurrency: {Job.batch: 5, Pod: 5, Workload.kueue.x-k8s.io: 10, LocalQueue.kueue.x-k8s.io: 5, ClusterQueue.kueue.x-k8s.io: 5}
 featureGates: {VisibilityOnDemand: false}
+manageJobsWithoutQueueName: {{.RequireQueue}}
 waitForPodsReady:
   timeout: {{.PodsReady}}
 integrations:
@@ -78,7 +79,7 @@ func prepareKueue(ctx context.Context, c *Cluster) error {
 	var config bytes.Buffer
 	err := kueueConfig.Execute(&config, map[string]any{
 		"WebhookPort": c.port(kueueWebhookPort), "HealthPort": c.port(kueueHealthPort),
-		"Keys": c.path("kueue"), "PodsReady": KueuePodsReadyTimeout,
+		"Keys": c.path("kueue"), "PodsReady": KueuePodsReadyTimeout, "RequireQueue": c.kueueRequiresQueue,
 	})
 	if err != nil {
 		return fmt.Errorf("failed to render the Kueue configuration: %w", err)
@@ -265,6 +266,15 @@ func (c *Cluster) applyKueueSecret(ctx context.Context, keys map[string][]byte) 
 // AddKueue starts Kueue in a cluster that was started without it.
 func (c *Cluster) AddKueue(ctx context.Context) error {
 	c.opts.Kueue = true
+	return c.StartComponent(ctx, Kueue)
+}
+
+// SetKueueRequiresQueue restarts Kueue with or without manageJobsWithoutQueueName, with which no job or pod starts outside of a queue.
+func (c *Cluster) SetKueueRequiresQueue(ctx context.Context, required bool) error {
+	if err := c.StopComponent(Kueue); err != nil {
+		return err
+	}
+	c.kueueRequiresQueue = required
 	return c.StartComponent(ctx, Kueue)
 }
 
