@@ -9,11 +9,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // Accept the same kubeconfigs as kubectl.
@@ -245,46 +241,4 @@ func removeStaleObjects(o *inspect.Objects) {
 	}
 	o.Pods = slices.DeleteFunc(o.Pods, func(p corev1.Pod) bool { return stale(&p.ObjectMeta) })
 	o.Jobs = slices.DeleteFunc(o.Jobs, func(j batchv1.Job) bool { return stale(&j.ObjectMeta) })
-}
-
-// labelKueueJobUID is the label of a Workload that has the UID of its TrainJob.
-const labelKueueJobUID = "kueue.x-k8s.io/job-uid"
-
-// readWorkload reads the admission state of a queued TrainJob from its Kueue Workload.
-func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err error) {
-	if !trainjob.IsQueued(o.Job) {
-		return nil
-	}
-
-	o.Queue = &inspect.Queue{Name: o.Job.Labels[trainer.LabelKueueQueueName]}
-	var workloads []unstructured.Unstructured
-	for _, version := range []string{"v1beta2", "v1beta1"} {
-		resource := schema.GroupVersionResource{Group: "kueue.x-k8s.io", Version: version, Resource: "workloads"}
-		workloads, err = list[unstructured.Unstructured](ctx, c, resource.String(), c.dynamic.Resource(resource).Namespace(c.namespace),
-			metav1.ListOptions{LabelSelector: labelKueueJobUID + "=" + string(o.Job.UID)})
-		if !apierrors.IsNotFound(err) {
-			break
-		}
-	}
-
-	if len(workloads) == 0 {
-		return err
-	}
-
-	var workload struct {
-		Status struct {
-			Conditions  []metav1.Condition `json:"conditions"`
-			ClusterName string             `json:"clusterName"`
-		} `json:"status"`
-	}
-	err = runtime.DefaultUnstructuredConverter.FromUnstructured(workloads[0].Object, &workload)
-	o.Queue.Workload = workloads[0].GetName()
-	o.Queue.Admitted = meta.IsStatusConditionTrue(workload.Status.Conditions, "Admitted")
-	o.Queue.Cluster = workload.Status.ClusterName
-
-	if quota := meta.FindStatusCondition(workload.Status.Conditions, "QuotaReserved"); quota != nil && quota.Status == metav1.ConditionFalse {
-		o.Queue.Message = quota.Message
-	}
-
-	return err
 }

@@ -37,8 +37,9 @@ type follower struct {
 
 	// job is the latest version of the TrainJob.
 	job *trainer.TrainJob
-	// printed is the version whose state was printed last.
-	printed *trainer.TrainJob
+	// status summarizes job, and printed is the status whose state was printed last.
+	status  *inspect.Status
+	printed *inspect.Status
 	streams map[streamKey]*logStream
 	running sync.WaitGroup
 	// abort stops following with an error that affects all streams.
@@ -122,10 +123,10 @@ func (f *follower) wait(ctx context.Context) error {
 }
 
 func (f *follower) printStateChange() {
-	state := describeState(f.job)
+	state := describeState(f.status)
 	if last := f.printed; last != nil {
 		// While the pods exit, the TrainJob is Pending for a moment.
-		wasRunning := last.Status.State == trainer.TrainJobRunning && last.Status.Restarts == f.job.Status.Restarts
+		wasRunning := last.State == trainer.TrainJobRunning && last.Restarts == f.job.Status.Restarts
 		isExiting := wasRunning && f.job.Status.Reason == trainer.ReasonWaitingForPods
 		if isExiting || state == describeState(last) {
 			return
@@ -133,12 +134,12 @@ func (f *follower) printStateChange() {
 	}
 
 	fmt.Fprintln(f.ErrOut, state)
-	f.printed = f.job
+	f.printed = f.status
 }
 
 // printResult prints the terminal state, and returns an error unless the TrainJob has completed.
 func (f *follower) printResult() error {
-	fmt.Fprintln(f.ErrOut, describeState(f.job))
+	fmt.Fprintln(f.ErrOut, describeState(f.status))
 	if trainjob.TerminalState(f.job) != trainer.TrainJobComplete {
 		return errAlreadyReported
 	}
@@ -158,18 +159,18 @@ func (f *follower) read(ctx context.Context) (*inspect.Objects, error) {
 		return nil, err
 	}
 
+	if trainjob.IsSuspended(objects.Job) {
+		_ = f.cluster.readWorkload(ctx, objects) // It only adds Kueue's reason.
+	}
+
 	f.job = objects.Job
+	f.status = inspect.NewStatus(objects, time.Now())
 
 	return objects, nil
 }
 
 // describeState returns the state, and its message unless the TrainJob is doing what is expected of it.
-func describeState(job *trainer.TrainJob) string {
-	s := inspect.NewStatus(&inspect.Objects{Job: job}, time.Now())
-	if job.Status.State == "" && !trainjob.IsFinished(job) {
-		return string(s.State)
-	}
-
+func describeState(s *inspect.Status) string {
 	state := string(s.State)
 	expected := s.Reason == trainer.ReasonWaitingForPods || s.Reason == trainer.ReasonPodsReady
 	switch {

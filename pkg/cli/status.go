@@ -97,9 +97,9 @@ func printFields(w *writer, s *inspect.Status, now time.Time) {
 	for i, claim := range s.Claims {
 		printField(w, textIf(i == 0, "Claim"), claim.String())
 	}
-	if q := s.Queue; q != nil {
+	if q := s.Queue; q != nil && q.Name != "" {
 		admission := textIf(q.Admitted, ", admitted") + textIf(q.Cluster != "", " to cluster "+q.Cluster)
-		printField(w, "Queue", q.Name+admission+textIf(q.Message != "", ": "+q.Message))
+		printField(w, "Queue", q.Name+admission+textIf(!strings.Contains(s.Message, q.Message), ": "+q.Message))
 	}
 	if s.NumNodes != nil {
 		printField(w, "Size", pluralize(int(*s.NumNodes), "training pod"))

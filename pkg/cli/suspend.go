@@ -2,8 +2,8 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,6 +13,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 func newSuspendCommand(parent *options) *cobra.Command {
@@ -44,7 +45,8 @@ func newResumeCommand(parent *options) *cobra.Command {
 		Short: "Resume suspended TrainJobs",
 		Long: `Resume suspended TrainJobs by setting spec.suspend to false.
 
-Only Kueue can resume a TrainJob that it manages. The command prints how to reactivate its Workload.`,
+Only Kueue can resume a TrainJob that it manages. The command prints why Kueue has not admitted it,
+or how to reactivate its Workload.`,
 		Example: `  # Resume the TrainJob bert
   kubectl trainjob resume bert`,
 	}, func(ctx context.Context, c *cluster, name string) error {
@@ -68,7 +70,7 @@ func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name, operat
 		return fmt.Errorf(`TrainJob %s/%s is %s and cannot be %s: use "kubectl trainjob rerun -n %[1]s %[2]s" to run it again`,
 			job.Namespace, name, trainjob.TerminalState(job), operation)
 	}
-	if err := c.rejectIfKueueManages(ctx, job); err != nil {
+	if err := c.rejectIfKueueManages(ctx, job, operation); err != nil {
 		return err
 	}
 
@@ -95,31 +97,43 @@ func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name, operat
 
 // rejectIfKueueManages returns an error if the TrainJob has a Workload. Kueue reverts a change of spec.suspend, but only after the
 // pods have stopped.
-func (c *cluster) rejectIfKueueManages(ctx context.Context, job *trainer.TrainJob) error {
+func (c *cluster) rejectIfKueueManages(ctx context.Context, job *trainer.TrainJob, operation string) error {
 	objects := &inspect.Objects{Job: job}
 	err := c.readWorkload(ctx, objects)
 	if ignoreForbidden(err) != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
 
-	// A user who cannot list Workloads can still tell that Kueue is installed, because it patches every TrainJob.
-	hasKueuePatch := slices.ContainsFunc(job.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool {
-		return p.Manager == trainer.ManagerKueue
-	})
+	// A user who cannot list Workloads can still tell that Kueue is installed.
+	mayHaveWorkload := apierrors.IsForbidden(err) && hasKueuePatch(job)
+	queue := objects.Queue
 
 	var workload string
 	switch {
-	case objects.Queue != nil && objects.Queue.Workload != "":
-		workload = "workloads.kueue.x-k8s.io/" + objects.Queue.Workload
-	case apierrors.IsForbidden(err) && hasKueuePatch:
+	case queue != nil && queue.Workload != "":
+		workload = "workloads.kueue.x-k8s.io/" + queue.Workload
+	case queue != nil && mayHaveWorkload:
 		workload = fmt.Sprintf("$(kubectl get workloads.kueue.x-k8s.io -n %s -l %s=%s -o name)", job.Namespace, labelKueueJobUID, job.UID)
+	case mayHaveWorkload && operation == operationResumed:
+		c.warn("if Kueue requires a queue in this namespace, it suspends the TrainJob again: " +
+			"checking that requires permission to list workloads.kueue.x-k8s.io")
+		return nil
 	default:
 		return nil
 	}
 
-	return fmt.Errorf(`%s is managed by Kueue, which would revert the change.
-Deactivate its Workload to stop it, and reactivate the Workload to queue it again:
+	message := fmt.Sprintf("%s is managed by Kueue, which would revert the change", jobID(job))
+	if operation == operationResumed {
+		message = textutil.JoinSentences(message, collapseWhitespace(queue.DescribeWait(job)))
+		if isActive := queue.Workload != "" && !queue.Deactivated; isActive {
+			return errors.New(message) // Reactivating the Workload would not help.
+		}
+	}
+
+	return fmt.Errorf(`%s
+To stop it, deactivate its Workload:
   kubectl patch -n %[2]s %[3]s --type=merge -p '{"spec":{"active":false}}'
+To queue it again, reactivate the Workload:
   kubectl patch -n %[2]s %[3]s --type=merge -p '{"spec":{"active":true}}'
-This requires permission to patch workloads.kueue.x-k8s.io`, jobID(job), job.Namespace, workload)
+This requires permission to patch workloads.kueue.x-k8s.io`, message, job.Namespace, workload)
 }

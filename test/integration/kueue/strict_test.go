@@ -34,6 +34,15 @@ func TestQueueIsRequired(t *testing.T) {
 		return command
 	}
 
+	t.Run("each command prints how to add an omitted queue", func(t *testing.T) {
+		editor := newUser(t)
+		user := administrator(editor.Namespace)
+		run := startRun(t, user)
+		expectReason(t, user, run, "Kueue requires a queue")
+		editor.Start(t, "resume", "a", "--dry-run").ExpectExit(0, "it suspends the TrainJob again")
+		followHint(t, run)
+		waitForWorkload(t, user.Namespace, "a", "Finished")
+	})
 	t.Run("the pod of cp joins the queue of the TrainJob", func(t *testing.T) {
 		user := newUser(t)
 		startRun(t, user, "--detach", "--queue", harness.KueueQueue).ExpectExit(0)
@@ -50,6 +59,45 @@ func TestQueueIsRequired(t *testing.T) {
 			return followHint(t, user.Start(t, "cp", "--workdir=results:a", ".", t.TempDir()))
 		})
 	})
+}
+
+// expectReason checks that each command with which a user waits for TrainJob "a" prints the reason.
+func expectReason(t *testing.T, user plugin.User, run *plugin.Command, reason string) {
+	t.Helper()
+	t.Log(run.WaitFor(reason).Transcript())
+	user.Start(t, "logs", "-f", "a").WaitFor(reason).Interrupt()
+	for command, code := range map[string]int{"status": 0, "resume": 1} {
+		output := user.Start(t, command, "a").ExpectExit(code).Output()
+		hasWrongAdvice := strings.Contains(output, "spec.suspend") || strings.Contains(output, "kubectl patch")
+		if strings.Count(output, reason) != 1 || hasWrongAdvice {
+			t.Errorf("want %s to print %q once, and no way to resume:\n%s", command, reason, output)
+		}
+	}
+}
+
+func TestReasonForSuspension(t *testing.T) {
+	t.Parallel()
+	env.ProvisionVolumes(t)
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "gpu")
+	env.CreateKueueObject(t, "admissionchecks", "",
+		fmt.Sprintf(`{kind: AdmissionCheck, metadata: {name: %s}, spec: {controllerName: example.com/budget}}`, namespace))
+	env.Kubectl(t, "patch", "admissioncheck", namespace, "--subresource=status", "--type=merge", "-p", `{"status": {"conditions": [
+		{"type": "Active", "status": "True", "reason": "Active", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}]}}`)
+	env.Kubectl(t, "patch", "clusterqueue", namespace, "--type=merge", "-p",
+		fmt.Sprintf(`{"spec": {"admissionChecksStrategy": {"admissionChecks": [{"name": %q}]}}}`, namespace))
+	editor := newResearcher(t, namespace, builders.TorchSpec())
+	user := administrator(namespace)
+
+	run := startRun(t, user, "--queue=typo")
+	expectReason(t, user, run, "LocalQueue typo doesn't exist")
+	editor.Start(t, "logs", "-f", "a").WaitFor(`from queue "typo"` + "\n") // This user cannot list Workloads.
+
+	env.Kubectl(t, "-n", namespace, "label", "trainjob", "a", "--overwrite", trainer.LabelKueueQueueName+"="+harness.KueueQueue)
+	expectReason(t, user, run, "admission check "+namespace+" is Pending")
+
+	setWorkloadActive(t, namespace, "a", false)
+	run.WaitFor("is deactivated")
 }
 
 // gpuPolicy denies the pods of a namespace that tolerate or prefer GPU nodes without requesting a GPU, as GKE Autopilot does.
