@@ -132,7 +132,7 @@ func testLogAtDeadline(t *testing.T) {
 	r.waitForState(trainer.TrainJobFailed, trainingTimeout)
 	expectNoPods(r.scenario)
 
-	expectMatches(t, plugin("status", r.job), `(?m)^1 .* ago +The active deadline expired \(not counted\)$`, "--attempt 1")
+	expectMatches(t, plugin("status", r.job), `(?m)^1 .* ago +The active deadline expired$`, "--attempt 1")
 	expectMatches(t, plugin("logs", r.job), "its log in attempt 1", r.job+"-node-0-0-", `epoch \d+/\d+ loss`)
 }
 
