@@ -50,16 +50,25 @@ func describeHowToContinue(source inspect.Source) string {
 // maxFailureLines is the maximum number of lines to print from the end of a termination message.
 const maxFailureLines = 20
 
-// printRecovery prints the restarts, the last failure and the faulty nodes.
-func printRecovery(w *writer, s *inspect.Status, now time.Time) {
+// printRecovery prints the restarts, the last failure and the faulty nodes. It omits the cause of the failure if it is in one of
+// the messages that the caller prints.
+func printRecovery(w *writer, s *inspect.Status, now time.Time, messages ...string) {
 	if s.Restarts > 0 || s.BackoffLimit != nil {
 		printField(w, "Restarts", formatRestarts(s, now))
 	}
 
 	if f := s.LastFailure; f != nil {
-		printField(w, "Failure", fmt.Sprintf("%s in attempt %d, %s ago", trainjob.DescribeFailure(f), f.Attempt, formatAge(f.Time, now)))
-		// The prefix distinguishes container output from the rest of the status.
+		cause := trainjob.DescribeFailure(f)
+		isStated := slices.ContainsFunc(messages, func(message string) bool { return strings.Contains(message, cause) })
+		printField(w, "Failure", fmt.Sprintf("%s in attempt %d, %s ago", textIf(!isStated, cause), f.Attempt, formatAge(f.Time, now)))
+
+		// A traceback ends with the error that the cause starts with.
 		lines := slices.Collect(strings.Lines(inspect.FailureDetails(f)))
+		if last := len(lines) - 1; last >= 0 && strings.HasPrefix(cause, strings.TrimSpace(lines[last])) {
+			lines = lines[:last]
+		}
+
+		// The prefix distinguishes container output from the rest of the status.
 		for _, text := range lines[max(0, len(lines)-maxFailureLines):] {
 			w.printf("%11s%s\n", "", strings.TrimSpace("| "+text))
 		}

@@ -15,6 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 func newStatusCommand(o *options) *cobra.Command {
@@ -80,13 +81,18 @@ func printFields(w *writer, s *inspect.Status, now time.Time) {
 	}
 
 	printField(w, "State", state)
-	printField(w, "", s.Message)
+	printField(w, "", formatMessage(s))
 	if stall := s.Stall; stall != nil {
 		printField(w, "Stalled", fmt.Sprintf("%s for %s", stall.Reason, formatAge(stall.Since, now)))
 		printField(w, "", textIf(!strings.Contains(s.Message, stall.Message), stall.Message))
 	}
 
-	printRecovery(w, s, now)
+	messages := []string{s.Message}
+	if i := findLastFailure(s); i >= 0 {
+		messages = append(messages, s.Attempts[i].Message)
+	}
+	printRecovery(w, s, now, messages...)
+
 	if s.ManagedBy != "" {
 		printField(w, "Manager", s.ManagedBy+", which runs the pods elsewhere and reports only part of the status")
 	} else {
@@ -129,15 +135,51 @@ func printFields(w *writer, s *inspect.Status, now time.Time) {
 	}
 }
 
+// formatMessage returns the message of the state.
+func formatMessage(s *inspect.Status) string {
+	const trained = "Training has finished"
+	if s.TrainingFinished && !strings.HasPrefix(s.Message, trained) {
+		return textutil.JoinSentences(trained+", but a later step has not", s.Message)
+	}
+
+	// The condition repeats JobSet's words, as in Kubeflow Trainer.
+	return strings.Replace(s.Message, "jobset completed successfully", "The TrainJob has completed", 1)
+}
+
+// printFetchCommands prints how to get the results of training whose upload has failed.
+func printFetchCommands(w *writer, s *inspect.Status) {
+	w.printf("\nThe model is where training saved it. To copy all files from there, run:\n")
+	claims := s.Claims
+	if s.Source.Workdir != "" {
+		w.printf("  kubectl trainjob cp -n %s %s:. ../%[2]s-results\n", s.Namespace, s.Name)
+	} else if len(claims) == 0 {
+		claims = []inspect.Claim{{Name: "CLAIM"}}
+	}
+	for _, claim := range claims {
+		w.printf("  kubectl trainjob cp -n %s --workdir %s:. %s:. %[2]s\n", s.Namespace, claim.Name, s.Name)
+	}
+}
+
+// isRepetition reports whether an event only repeats the message or a cause that the status has printed.
+func isRepetition(s *inspect.Status, e inspect.Event) bool {
+	hasCause := func(attempt trainer.AttemptRecord) bool { return strings.Contains(e.Message, attempt.Message) }
+
+	return strings.Contains(s.Message, e.Message) || statesCause(e.Message, s.LastFailure) || slices.ContainsFunc(s.Attempts, hasCause)
+}
+
 func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	w := &writer{out: out}
 	printFields(w, s, now)
 
-	if err := printAttempts(w, s.Attempts, now); err != nil {
+	if err := printAttempts(w, withoutStatedCause(s), now); err != nil {
 		return err
 	}
 	printLogCommand(w, s)
-	printRetryHint(w, s)
+	if s.TrainingFinished && s.State == trainer.TrainJobFailed {
+		printFetchCommands(w, s)
+	} else {
+		printRetryHint(w, s)
+	}
 
 	shown := podsToPrint(s.Pods)
 	if err := printPods(w, shown); err != nil {
@@ -147,8 +189,7 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 		w.printf("... and %d more (use -o yaml to list all pods)\n", more)
 	}
 
-	repeatsMessage := func(e inspect.Event) bool { return strings.Contains(s.Message, e.Message) }
-	printEvents(w, slices.DeleteFunc(slices.Clone(s.Events), repeatsMessage), now)
+	printEvents(w, slices.DeleteFunc(slices.Clone(s.Events), func(e inspect.Event) bool { return isRepetition(s, e) }), now)
 	printReadErrors(w, s.ReadErrors)
 	return w.err
 }

@@ -4,12 +4,41 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
+
+// withoutStatedCause returns the attempts, without repeating a cause that is in the message of the state.
+func withoutStatedCause(s *inspect.Status) []trainer.AttemptRecord {
+	i := findLastFailure(s)
+	if i < 0 || !statesCause(s.Message, s.LastFailure) {
+		return s.Attempts
+	}
+	if len(s.Attempts) == 1 && s.State == trainer.TrainJobFailed {
+		return nil
+	}
+
+	attempts := slices.Clone(s.Attempts)
+	attempts[i].Message = "See above"
+
+	return attempts
+}
+
+// findLastFailure returns the index of the attempt that the last failure has ended, or -1.
+func findLastFailure(s *inspect.Status) int {
+	return slices.IndexFunc(s.Attempts, func(attempt trainer.AttemptRecord) bool {
+		return statesCause(attempt.Message, s.LastFailure) && attempt.Attempt == s.LastFailure.Attempt
+	})
+}
+
+// statesCause reports whether a message contains the description of a failure. f may be nil.
+func statesCause(message string, f *trainer.Failure) bool {
+	return f != nil && strings.Contains(message, trainjob.DescribeFailure(f))
+}
 
 // printAttempts prints a table of the attempts that have ended.
 func printAttempts(out io.Writer, attempts []trainer.AttemptRecord, now time.Time) error {
@@ -45,7 +74,9 @@ func printLogCommand(w *writer, s *inspect.Status) {
 	f := s.LastFailure
 	isUnsaved := f != nil && f.Attempt > saved && !trainjob.MayBeDisruption(f.Category)
 	for _, pod := range s.Pods {
-		if isUnsaved && pod.Name == f.Pod {
+		// A pod that its kubelet has rejected has failed without a log.
+		neverRan := pod.State == "Failed" && len(pod.FailedContainers) == 0
+		if isUnsaved && pod.Name == f.Pod && !neverRan {
 			runsAgain := pod.Restarts > 0 && pod.State == "Running"
 			container := textIf(f.Container != "", " -c "+f.Container) + textIf(runsAgain, " --previous")
 			w.printf(format, f.Attempt, fmt.Sprintf("kubectl logs %s -n %s%s", pod.Name, s.Namespace, container))

@@ -13,6 +13,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -41,7 +42,7 @@ func TestStalledJobStatus(t *testing.T) {
 				"Stalled:   PodsNotReady for 10m\n",
 				"Failure:   ValueError: HF_TOKEN=(masked) (pod 1, node n) in attempt 1, 30s ago\n",
 				"Lost:      10m of 130m to restarts and stalls\n",
-				"|   frame\n           | ValueError: HF_TOKEN=(masked)\n",
+				"|   frame\nRuntime:",
 				"Time:      45s pending, 120m running, 10m stalled\n",
 				"Deadline:  20m stalled\n",
 			},
@@ -108,6 +109,80 @@ func TestRestartingJobStatus(t *testing.T) {
 			} {
 				if n := strings.Count(out.String(), want); n != 1 {
 					t.Errorf("output contains %q %d times, want once:\n%s", want, n, &out)
+				}
+			}
+		})
+	}
+}
+
+func TestCauseIsStatedOnce(t *testing.T) {
+	const cause = "KeyError: 3 (pod 1)"
+	for name, tc := range map[string]struct {
+		state    trainer.TrainJobState
+		message  string
+		attempts int
+		want     string
+	}{
+		"failed at once":          {state: trainer.TrainJobFailed, message: cause + ". No more", attempts: 1, want: cause + ". No more"},
+		"failed after restarts":   {state: trainer.TrainJobFailed, message: cause, attempts: 3, want: "ago  See above\n"},
+		"recovered":               {state: trainer.TrainJobRunning, attempts: 3, want: "ago  " + cause},
+		"without a backoff limit": {state: trainer.TrainJobRunning, want: "Failure:   " + cause},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := jobWithAttempts()
+			job.Status.State = tc.state
+			job.Status.Message = tc.message
+			job.Status.LastFailure.ExitCode = new(int32(1))
+			job.Status.LastFailure.Message = "Traceback (most recent call last):\n  frame\nKeyError: 3\n"
+			job.Status.Attempts[2].Message = cause
+			job.Status.Attempts = job.Status.Attempts[3-tc.attempts:]
+			events := []corev1.Event{{Message: cause + ". Restarting"}}
+
+			output := statusOutput(t, inspect.NewStatus(&inspect.Objects{Job: job, Events: events}, builders.Epoch))
+			if strings.Count(output, "KeyError: 3") != 1 || !strings.Contains(output, tc.want) || !strings.Contains(output, "|   frame") {
+				t.Errorf("want the cause once, its traceback and %q:\n%s", tc.want, output)
+			}
+		})
+	}
+}
+
+func TestStatusWording(t *testing.T) {
+	for want, status := range map[string]*inspect.Status{
+		" The TrainJob has completed\n": {Message: "jobset completed successfully"},
+		" Expired\n":                    {Attempts: []trainer.AttemptRecord{{Reason: trainer.ReasonDeadlineExceeded, Message: "Expired"}}},
+	} {
+		if output := statusOutput(t, status); !strings.Contains(output, want) {
+			t.Errorf("output does not contain %q:\n%s", want, output)
+		}
+	}
+}
+
+func TestStatusAfterFailedUpload(t *testing.T) {
+	runtime := &runtimesnapshot.Runtime{Spec: builders.TorchSpec()}
+	spec := &runtime.Spec.Template.Spec
+	spec.ReplicatedJobs = append(spec.ReplicatedJobs,
+		jobset.ReplicatedJob{Name: "upload", DependsOn: []jobset.DependsOn{{Name: "node", Status: jobset.DependencyComplete}}})
+	succeeded := []trainer.JobStatus{{Name: "node", Succeeded: 1}}
+	limits := &trainer.LifecycleLimits{BackoffLimit: new(int32(0))}
+
+	for name, tc := range map[string]struct {
+		status trainer.TrainJobStatus
+		want   bool
+	}{
+		"training is recorded":        {status: trainer.TrainJobStatus{FinishedSteps: &trainer.FinishedSteps{ReplicatedJobs: []string{"node"}}}, want: true},
+		"only a download is recorded": {status: trainer.TrainJobStatus{FinishedSteps: &trainer.FinishedSteps{ReplicatedJobs: []string{"data"}}}},
+		"training was interrupted":    {status: trainer.TrainJobStatus{JobsStatus: succeeded, Lifecycle: limits}},
+		"without a backoff limit":     {status: trainer.TrainJobStatus{JobsStatus: succeeded}, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := builders.TrainJob("a")
+			job.Status = tc.status
+			job.Status.State = trainer.TrainJobFailed
+
+			output := statusOutput(t, inspect.NewStatus(&inspect.Objects{Job: job, Runtime: runtime}, builders.Epoch))
+			for _, text := range []string{"Training has finished", "kubectl trainjob cp"} {
+				if got := strings.Contains(output, text); got != tc.want {
+					t.Errorf("output contains %q: got %t, want %t:\n%s", text, got, tc.want, output)
 				}
 			}
 		})

@@ -62,7 +62,8 @@ func testFiveFaults(t *testing.T) {
 		`(?m)^2 .* ago +`+cudaError+` at `+r.lineOf(abortLikeNCCL)+` in main \(rank 3, node n\d\)$`,
 		`(?m)^3 .* ago +Hang at `+r.lineOf(blockForever)+` in main \(rank 3, node n\d\)$`,
 		`(?m)^4 .* ago +Pod 1 was evicted from node `+evicted.Spec.NodeName+` \(not counted\)$`,
-		`(?m)^5 .* ago +OOMKilled: the container's memory limit is 2Gi \(pod 1, node n\d\)$`,
+		`(?m)^5 .* ago +See above$`,
+		`(?m)^ +OOMKilled: the container's memory limit is 2Gi \(pod 1, node n\d\)\. `,
 		`Lost: .* to restarts and stalls`,
 		"kubectl trainjob logs "+r.job+" -n "+r.namespace+" --attempt 5")
 

@@ -115,7 +115,7 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 	})
 	waitForAttempt(3)
 	status := startPlugin(namespace, "status", "a").wait(t)
-	expectContains(t, status, "Running (PodsReady)", "Restarts:  2 (2 counted failures, backoff limit 2)\n", ") in attempt 2, ")
+	expectContains(t, status, "Running (PodsReady)", "Restarts:  2 (2 counted failures, backoff limit 2)\n", "Failure:   in attempt 2, ")
 	if strings.Contains(status, "Waiting:") {
 		t.Errorf("the status shows a healthy TrainJob as waiting:\n%s", status)
 	}
