@@ -13,9 +13,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/sets"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
@@ -46,9 +48,11 @@ func newLogsCommand(o *options) *cobra.Command {
 		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the pod's index.
 Control characters, including colors, are removed.
 
-By default, only the training pods of the current attempt are included. With --follow, the command
-continues through queueing, restarts and dropped connections, and prints each change of state to
-standard error. It exits when the TrainJob finishes, with code 0 only if it has completed.`,
+By default, it includes the training pods of the current attempt, and a step that is failing, such as
+an upload. If a failure has deleted pod 0, it prints the saved end of that pod's log.
+
+With --follow, the command continues through queueing, restarts and dropped connections, and prints each
+change of state to standard error. It exits when the TrainJob finishes, with code 0 only if it has completed.`,
 		Example: `  # Print the logs of all pods
   kubectl trainjob logs bert
 
@@ -96,7 +100,14 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		return err
 	}
 
-	if len(f.streams) == 0 && !l.printInsteadOfPods(ctx, c, f.job) {
+	saved := l.findLogsOfDeletedPods(ctx, c, f.job, f.followed)
+	if err := l.printSavedLogs(saved); err != nil {
+		return err
+	}
+	if len(saved) > 0 || len(f.followed) == 0 {
+		l.printCopyCommand(f.job)
+	}
+	if len(saved)+len(f.followed) == 0 {
 		fmt.Fprintln(l.ErrOut, "Warning:", l.newNoLogsError(f.job, nil))
 	}
 
@@ -111,8 +122,14 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 	}
 
 	indexes := inspect.GetIndexes(objects)
-	pods := l.selectPods(objects.Pods, indexes)
+	pods := l.selectPods(objects, indexes)
 	started := l.selectContainers(objects.Job, pods)
+
+	// The pod that has failed usually remains, so that its error comes last.
+	saved := l.findLogsOfDeletedPods(ctx, c, objects.Job, started)
+	if err := l.printSavedLogs(saved); err != nil {
+		return err
+	}
 
 	var result error
 	for _, container := range started {
@@ -129,11 +146,11 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 		}
 	}
 
-	if len(started) == 0 && !l.printInsteadOfPods(ctx, c, objects.Job) {
-		return l.newNoLogsError(objects.Job, pods)
-	}
-	if len(started) > 0 && l.printLogOfDeletedPod(ctx, c, objects.Job) {
+	if len(saved) > 0 || len(started) == 0 {
 		l.printCopyCommand(objects.Job)
+	}
+	if len(saved)+len(started) == 0 {
+		return l.newNoLogsError(objects.Job, pods)
 	}
 
 	return result
@@ -188,15 +205,23 @@ func (l *logOptions) newNoLogsError(job *trainer.TrainJob, pods []*corev1.Pod) e
 }
 
 // selectPods returns the pods that match the flags, sorted by index.
-func (l *logOptions) selectPods(all []corev1.Pod, indexes inspect.Indexes) []*corev1.Pod {
-	pods := inspect.SortPodsByIndex(all)
+func (l *logOptions) selectPods(objects *inspect.Objects, indexes inspect.Indexes) []*corev1.Pod {
+	pods := inspect.SortPodsByIndex(objects.Pods)
+	failure := objects.Job.Status.LastFailure
 	onlyTraining := !l.all && slices.ContainsFunc(pods, isTrainingPod)
 	return slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
 		if index, ok := indexes.Get(pod); l.index >= 0 {
 			return !ok || index != l.index
 		}
-		return onlyTraining && !isTrainingPod(pod)
+		isFailing := isFailureOfStep(failure) && pod.Labels[jobset.ReplicatedJobNameKey] == failure.ReplicatedJob
+
+		return onlyTraining && !isTrainingPod(pod) && !isFailing
 	})
+}
+
+// isFailureOfStep reports whether a failure is that of a pod that does not train, such as an upload. f may be nil.
+func isFailureOfStep(f *trainer.Failure) bool {
+	return f != nil && f.Index == nil && f.ReplicatedJob != "" && f.ReplicatedJob != framework.MPILauncher
 }
 
 // podContainer identifies a log.

@@ -40,8 +40,12 @@ type follower struct {
 	// status summarizes job, and printed is the status whose state was printed last.
 	status  *inspect.Status
 	printed *inspect.Status
-	streams map[streamKey]*logStream
-	running sync.WaitGroup
+	// printedFailure is the last line about a failing step.
+	printedFailure string
+	// followed lists the containers of the streams.
+	followed []podContainer
+	streams  map[streamKey]*logStream
+	running  sync.WaitGroup
 	// abort stops following with an error that affects all streams.
 	abort context.CancelCauseFunc
 }
@@ -106,6 +110,7 @@ func (f *follower) wait(ctx context.Context) error {
 		finished := trainjob.IsFinished(f.job)
 		if !finished {
 			f.printStateChange()
+			f.printFailureOfStep()
 		}
 
 		err = f.startStreams(ctx, objects) // The streams outlive readCtx.
@@ -137,9 +142,27 @@ func (f *follower) printStateChange() {
 	f.printed = f.status
 }
 
+// printFailureOfStep prints each failure of a download or an upload. Its Job retries for minutes before the attempt fails.
+func (f *follower) printFailureOfStep() {
+	failure := f.status.LastFailure
+	if !isFailureOfStep(failure) || failure.Attempt <= f.status.Restarts {
+		return
+	}
+
+	line := collapseWhitespace(fmt.Sprintf("Replicated job %q had a failure: %s", failure.ReplicatedJob, trainjob.DescribeFailure(failure)))
+	if line != f.printedFailure {
+		fmt.Fprintln(f.ErrOut, line)
+		f.printedFailure = line
+	}
+}
+
 // printResult prints the terminal state, and returns an error unless the TrainJob has completed.
 func (f *follower) printResult() error {
 	fmt.Fprintln(f.ErrOut, describeState(f.status))
+	if f.status.TrainingFinished {
+		f.stderr.printf("Training has finished, but a later step has not. To see how to fetch the model, run:\n"+
+			"  kubectl trainjob status -n %s %s\n", f.job.Namespace, f.job.Name)
+	}
 	if trainjob.TerminalState(f.job) != trainer.TrainJobComplete {
 		return errAlreadyReported
 	}
@@ -186,7 +209,7 @@ func describeState(s *inspect.Status) string {
 // startStreams follows the selected containers that have started since the last call.
 func (f *follower) startStreams(ctx context.Context, objects *inspect.Objects) error {
 	indexes := inspect.GetIndexes(objects)
-	pods := f.selectPods(objects.Pods, indexes)
+	pods := f.selectPods(objects, indexes)
 	for _, container := range f.selectContainers(f.job, pods) {
 		key := streamKey{pod: container.pod.Name, container: container.name}
 		if f.streams[key] != nil {
@@ -195,6 +218,7 @@ func (f *follower) startStreams(ctx context.Context, objects *inspect.Objects) e
 
 		ctx, stream := newLogStream(ctx, &logPrinter{out: f.stdout, prefix: f.prefixOf(container, indexes)})
 		f.streams[key] = stream
+		f.followed = append(f.followed, container)
 		f.running.Go(func() { f.stream(ctx, stream, key.pod, key.container) })
 	}
 

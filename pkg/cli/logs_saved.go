@@ -11,12 +11,16 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // addAttemptFlag adds --attempt. Call it after the other flags have been added.
@@ -70,65 +74,87 @@ func (l *logOptions) printAttempt(ctx context.Context, c *cluster, name string) 
 	return missingLogError(job, l.attempt, saved, savedlogs.Cause)
 }
 
-// printLogOfDeletedPod prints the saved log if the TrainJob has failed, and the pod that caused the failure is selected but no
-// longer exists. It reports whether it has printed the log.
-func (l *logOptions) printLogOfDeletedPod(ctx context.Context, c *cluster, job *trainer.TrainJob) bool {
-	cause := job.Status.LastFailure
-	if trainjob.TerminalState(job) != trainer.TrainJobFailed || cause == nil || !l.selectsCause(cause) {
-		return false
-	}
-	if last := attemptRecord(job, job.Status.Restarts+1); last.Reason == trainer.ReasonDeadlineExceeded && cause.Reason != last.Reason {
-		return false // The TrainJob had recovered from that failure when its deadline expired.
+// deletedPodLog is a saved log that stands in for a pod.
+type deletedPodLog struct {
+	notice string
+	text   string
+}
+
+// findLogsOfDeletedPods returns the saved logs of pod 0 and of the pod that has failed the TrainJob, if the flags select them and
+// they are not among the live containers.
+func (l *logOptions) findLogsOfDeletedPods(ctx context.Context, c *cluster, job *trainer.TrainJob, live []podContainer) []deletedPodLog {
+	// While a TrainJob waits or is suspended, an earlier attempt's log would pass for the latest output.
+	if len(live) == 0 && trainjob.TerminalState(job) != trainer.TrainJobFailed {
+		return nil
 	}
 
-	if cause.Pod != "" {
-		pod, err := c.core.CoreV1().Pods(c.namespace).Get(ctx, cause.Pod, metav1.GetOptions{})
-		if err == nil && pod.DeletionTimestamp == nil {
-			return false
+	saved, _ := c.savedLogs(ctx, job) // They only add to the live logs.
+
+	var cause deletedPodLog
+	if f := finalFailure(job); f != nil && l.selectsCause(f) {
+		isLive := slices.ContainsFunc(live, func(c podContainer) bool { return c.pod.Name == f.Pod && c.pod.DeletionTimestamp == nil })
+		cause.notice = fmt.Sprintf("The failed pod has been deleted. This is the saved log of attempt %d.", f.Attempt)
+		cause.text = textIf(!isLive, saved[savedlogs.Cause][f.Attempt])
+	}
+
+	// A Job deletes pod 0 when another pod fails. An attempt that only repeats an upload has no pod 0.
+	var first deletedPodLog
+	attempts := saved[savedlogs.FirstPod].Attempts()
+	selectsFirst := l.selectsCause(&trainer.Failure{Index: new(int32(0)), Container: trainer.ContainerNode})
+	if len(attempts) > 0 && selectsFirst && !slices.ContainsFunc(live, isInFirstPod) {
+		attempt := slices.Max(attempts)
+		first.notice = fmt.Sprintf("Pod 0 has been deleted. This is the saved end of its log in attempt %d.", attempt)
+		first.text = saved[savedlogs.FirstPod][attempt]
+	}
+
+	// The first line of a saved log names its pod.
+	if textutil.FirstLine(first.text) == textutil.FirstLine(cause.text) {
+		first.text = ""
+	}
+
+	return slices.DeleteFunc([]deletedPodLog{first, cause}, func(log deletedPodLog) bool { return log.text == "" })
+}
+
+// finalFailure returns the failure that has failed a TrainJob, or nil.
+func finalFailure(job *trainer.TrainJob) *trainer.Failure {
+	cause := job.Status.LastFailure
+	if trainjob.TerminalState(job) != trainer.TrainJobFailed || cause == nil {
+		return nil
+	}
+	if last := attemptRecord(job, job.Status.Restarts+1); last.Reason == trainer.ReasonDeadlineExceeded && cause.Reason != last.Reason {
+		return nil // The TrainJob had recovered from that failure when its deadline expired.
+	}
+
+	return cause
+}
+
+// isInFirstPod reports whether a container is in the pod that prints the progress of training.
+func isInFirstPod(c podContainer) bool {
+	return podinfo.Index(c.pod) == 0 || c.pod.Labels[jobset.ReplicatedJobNameKey] == framework.MPILauncher
+}
+
+func (l *logOptions) printSavedLogs(logs []deletedPodLog) error {
+	for _, log := range logs {
+		fmt.Fprintln(l.ErrOut, log.notice)
+		if err := l.printSavedLog(log.text); err != nil {
+			return err
 		}
 	}
 
-	log, err := c.savedLog(ctx, job, cause.Attempt)
-	if err != nil {
-		return false
-	}
-
-	fmt.Fprintf(l.ErrOut, "The failed pod has been deleted. This is the saved log of attempt %d.\n", cause.Attempt)
-
-	return l.printSavedLog(log) == nil
-}
-
-// printInsteadOfPods prints what remains of the logs if none of the selected pods has one. It reports whether a log was saved.
-func (l *logOptions) printInsteadOfPods(ctx context.Context, c *cluster, job *trainer.TrainJob) bool {
-	defer l.printCopyCommand(job)
-
-	if l.printLogOfDeletedPod(ctx, c, job) {
-		return true
-	}
-
-	// If another pod or the deadline has caused the final failure, pod 0 has been deleted.
-	firstPod := &trainer.Failure{Index: new(int32(0)), Container: trainer.ContainerNode}
-	if trainjob.TerminalState(job) != trainer.TrainJobFailed || !l.selectsCause(firstPod) {
-		return false
-	}
-
-	attempt := job.Status.Restarts + 1
-	saved, _ := c.savedLogs(ctx, job) // The caller reports that there is no log.
-	log, found := saved[savedlogs.FirstPod][attempt]
-	if !found {
-		return false
-	}
-
-	fmt.Fprintf(l.ErrOut, "Pod 0 has been deleted. This is the saved end of its log in attempt %d.\n", attempt)
-
-	return l.printSavedLog(log) == nil
+	return nil
 }
 
 // printCopyCommand prints how to fetch the whole logs, if the launcher of the run command may have written any.
 func (l *logOptions) printCopyCommand(job *trainer.TrainJob) {
-	settings, _ := getSettings(job)
-	hasRun := job.Status.FirstRunningTime != nil || job.Status.Restarts > 0 || trainjob.IsFinished(job)
-	if settings.Workdir == nil || !hasRun {
+	// A short program can exit before the TrainJob is Running.
+	hasCrashed := job.Status.LastFailure != nil && job.Status.LastFailure.Container == trainer.ContainerNode
+	hasRun := job.Status.FirstRunningTime != nil || hasCrashed || trainjob.TerminalState(job) == trainer.TrainJobComplete
+	settings, hasLauncher := getSettings(job)
+	if !hasLauncher || !hasRun {
+		return
+	}
+	if settings.Workdir == nil {
+		fmt.Fprintln(l.ErrOut, "To keep the whole logs of deleted pods, pass --workdir CLAIM to your next run.")
 		return
 	}
 

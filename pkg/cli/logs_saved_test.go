@@ -4,10 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	kubefake "k8s.io/client-go/kubernetes/fake"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerfake "github.com/trainjob/controller/generated/clientset/versioned/fake"
@@ -80,6 +84,66 @@ func TestSavedLogs(t *testing.T) {
 			}
 			if tc.attempt <= 3 && strings.Count(out.String(), "kubectl trainjob cp -n default a:trainjob-logs .\n") != 1 {
 				t.Errorf("got %q, want the command that fetches the whole logs once", &out)
+			}
+		})
+	}
+}
+
+func TestLiveAndSavedLogs(t *testing.T) {
+	const firstPod = "Pod 0 has been deleted. This is the saved end of its log in attempt 2.\nloss 0.2\n"
+	pod := func(name, replicatedJob, index string) *corev1.Pod {
+		running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+		return &corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{
+				Namespace:         "default",
+				Name:              name,
+				UID:               types.UID(name),
+				CreationTimestamp: metav1.NewTime(builders.Epoch),
+				Labels:            map[string]string{jobset.JobSetNameKey: "a", jobset.ReplicatedJobNameKey: replicatedJob},
+				Annotations:       map[string]string{batchv1.JobCompletionIndexAnnotation: index},
+			},
+			Spec:   corev1.PodSpec{Containers: []corev1.Container{{Name: replicatedJob}}},
+			Status: corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{Name: replicatedJob, State: running}}},
+		}
+	}
+	rank := &trainer.Failure{Attempt: 3, Pod: "p", ReplicatedJob: "node", Index: new(int32(1))}
+	upload := &trainer.Failure{Attempt: 3, Pod: "p", ReplicatedJob: "upload"}
+
+	for name, tc := range map[string]struct {
+		cause *trainer.Failure
+		pods  []runtime.Object
+		want  string
+	}{
+		"the Job has deleted pod 0": {cause: rank, pods: []runtime.Object{pod("p", "node", "1")}, want: firstPod + "[pod 1] fake logs\n"},
+		"only the upload ran again": {cause: upload, pods: []runtime.Object{pod("p", "upload", "0")}, want: firstPod + "[upload] fake logs\n"},
+		"the upload has failed beside other pods": {
+			cause: upload,
+			pods:  []runtime.Object{pod("d", "download", "0"), pod("n", "node", "0"), pod("p", "upload", "0")},
+			want:  "[pod 0] fake logs\n[upload] fake logs\n",
+		},
+		"the cause has the log of pod 0": {
+			cause: &trainer.Failure{Attempt: 2},
+			want:  "The failed pod has been deleted. This is the saved log of attempt 2.\nloss 0.2\n",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := jobWithAttempts()
+			job.Status.LastFailure = tc.cause
+			saved := savedlogs.Encode(job, savedlogs.Saved{
+				savedlogs.Cause:    {2: "loss 0.2", 3: "KeyError"},
+				savedlogs.FirstPod: {1: "loss 0.1", 2: "loss 0.2"},
+			})
+			c := &cluster{
+				namespace: job.Namespace,
+				trainer:   trainerfake.NewSimpleClientset(job).TrainerV1alpha1(),
+				core:      kubefake.NewSimpleClientset(append(tc.pods, saved)...),
+			}
+
+			var out strings.Builder
+			l := &logOptions{options: &options{IOStreams: genericiooptions.IOStreams{Out: &out, ErrOut: &out}}, index: -1, tail: -1}
+			l.stdout = &writer{out: &out}
+			if err := l.printOnce(t.Context(), c, job.Name); err != nil || out.String() != tc.want {
+				t.Errorf("got error %v and output %q, want %q", err, &out, tc.want)
 			}
 		})
 	}
