@@ -78,7 +78,11 @@ func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err err
 		Deactivated: !ptr.Deref(w.Spec.Active, true),
 		Cluster:     w.Status.ClusterName,
 	}
-	if !o.Queue.Admitted {
+	switch {
+	case name == "": // Kueue reports only that a LocalQueue without a name does not exist.
+		o.Queue.Message = fmt.Sprintf("Kueue requires a queue. To select one, run: kubectl label trainjob %s %s %s=QUEUE",
+			o.Job.Name, c.scope(), trainer.LabelKueueQueueName)
+	case !o.Queue.Admitted:
 		o.Queue.Message = w.describeWait()
 	}
 

@@ -105,10 +105,10 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		return err
 	}
 	if len(saved) > 0 || len(f.followed) == 0 {
-		l.printCopyCommand(f.job)
+		l.printCopyCommand(c, f.job)
 	}
 	if len(saved)+len(f.followed) == 0 {
-		fmt.Fprintln(l.ErrOut, "Warning:", l.newNoLogsError(f.job, nil))
+		fmt.Fprintln(l.ErrOut, "Warning:", l.newNoLogsError(c, f.job, nil))
 	}
 
 	return f.printResult()
@@ -147,10 +147,10 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 	}
 
 	if len(saved) > 0 || len(started) == 0 {
-		l.printCopyCommand(objects.Job)
+		l.printCopyCommand(c, objects.Job)
 	}
 	if len(saved)+len(started) == 0 {
-		return l.newNoLogsError(objects.Job, pods)
+		return l.newNoLogsError(c, objects.Job, pods)
 	}
 
 	return result
@@ -185,23 +185,21 @@ func (l *logOptions) validateContainer(pods []*corev1.Pod) error {
 }
 
 // newNoLogsError returns an error that describes why no logs are available.
-func (l *logOptions) newNoLogsError(job *trainer.TrainJob, pods []*corev1.Pod) error {
+func (l *logOptions) newNoLogsError(c *cluster, job *trainer.TrainJob, pods []*corev1.Pod) error {
 	if err := l.validateContainer(pods); err != nil {
 		return err
 	}
 
+	status := fmt.Sprintf(`"kubectl trainjob status %s %s"`, job.Name, c.scope())
 	switch {
 	case !trainjob.IsManaged(job):
-		return fmt.Errorf("TrainJob %s/%s is managed by MultiKueue: read its logs in the worker cluster while it runs", job.Namespace, job.Name)
+		return fmt.Errorf("%s is managed by MultiKueue: read its logs in the worker cluster while it runs", jobID(job))
 	case len(pods) == 0 && l.index >= 0:
-		return fmt.Errorf(`TrainJob %s/%s has no pod with index %d: run "kubectl trainjob status -n %[1]s %[2]s" to list its pods`,
-			job.Namespace, job.Name, l.index)
+		return fmt.Errorf("%s has no pod with index %d: run %s to list its pods", jobID(job), l.index, status)
 	case len(pods) == 0 && trainjob.IsFinished(job):
-		return fmt.Errorf(`TrainJob %s/%s has finished and has no pods: run "kubectl trainjob status -n %[1]s %[2]s" for details`,
-			job.Namespace, job.Name)
+		return fmt.Errorf("%s has finished and has no pods: run %s for details", jobID(job), status)
 	}
-	return fmt.Errorf(`TrainJob %s/%s has no started containers: run "kubectl trainjob status -n %[1]s %[2]s" for details`,
-		job.Namespace, job.Name)
+	return fmt.Errorf("%s has no started containers: run %s for details", jobID(job), status)
 }
 
 // selectPods returns the pods that match the flags, sorted by index.

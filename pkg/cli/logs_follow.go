@@ -161,7 +161,7 @@ func (f *follower) printResult() error {
 	fmt.Fprintln(f.ErrOut, describeState(f.status))
 	if f.status.TrainingFinished {
 		f.stderr.printf("Training has finished, but a later step has not. To see how to fetch the model, run:\n"+
-			"  kubectl trainjob status -n %s %s\n", f.job.Namespace, f.job.Name)
+			"  kubectl trainjob status %s %s\n", f.job.Name, f.cluster.scope())
 	}
 	if trainjob.TerminalState(f.job) != trainer.TrainJobComplete {
 		return errAlreadyReported

@@ -49,7 +49,7 @@ func (l *logOptions) printAttempt(ctx context.Context, c *cluster, name string) 
 		return err
 	}
 
-	defer l.printCopyCommand(job)
+	defer l.printCopyCommand(c, job)
 
 	record := attemptRecord(job, l.attempt)
 	causeLog, hasCause := saved[savedlogs.Cause][l.attempt]
@@ -145,7 +145,7 @@ func (l *logOptions) printSavedLogs(logs []deletedPodLog) error {
 }
 
 // printCopyCommand prints how to fetch the whole logs, if the launcher of the run command may have written any.
-func (l *logOptions) printCopyCommand(job *trainer.TrainJob) {
+func (l *logOptions) printCopyCommand(c *cluster, job *trainer.TrainJob) {
 	// A short program can exit before the TrainJob is Running.
 	hasCrashed := job.Status.LastFailure != nil && job.Status.LastFailure.Container == trainer.ContainerNode
 	hasRun := job.Status.FirstRunningTime != nil || hasCrashed || trainjob.TerminalState(job) == trainer.TrainJobComplete
@@ -160,7 +160,7 @@ func (l *logOptions) printCopyCommand(job *trainer.TrainJob) {
 
 	// The copy has the same name, so the next run does not upload it.
 	fmt.Fprintf(l.ErrOut, "The whole logs are in %[1]s/%[2]s in the working directory. To fetch them, run:\n"+
-		"  kubectl trainjob cp -n %[3]s %[2]s:%[1]s .\n", launch.LogDir, job.Name, job.Namespace)
+		"  kubectl trainjob cp %[3]s %[2]s:%[1]s .\n", launch.LogDir, job.Name, c.scope())
 }
 
 // selectsCause reports whether the flags include the container of a failure.

@@ -188,7 +188,7 @@ To see the log of attempt 3, run:
 	} {
 		var out strings.Builder
 		status := inspect.NewStatus(&inspect.Objects{Job: jobWithAttempts(), Pods: pods, SavedLogs: saved}, builders.Epoch)
-		if err := printStatus(&out, status, builders.Epoch); err != nil || !strings.Contains(out.String(), table+command) {
+		if err := printStatus(&out, status, "-n default", builders.Epoch); err != nil || !strings.Contains(out.String(), table+command) {
 			t.Errorf("got error %v and output:\n%s\nwant it to contain:%s", err, &out, table+command)
 		}
 	}

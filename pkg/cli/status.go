@@ -49,7 +49,7 @@ pods/exec.`,
 			status.ReadErrors = append(status.ReadErrors, "the workers' state to check for a hang: "+err.Error())
 		}
 
-		return p.printView(status, func(out io.Writer) error { return printStatus(out, status, time.Now()) }, name)
+		return p.printView(status, func(out io.Writer) error { return printStatus(out, status, c.scope(), time.Now()) }, name)
 	})
 
 	p = o.addPrinter(cmd, "")
@@ -147,16 +147,16 @@ func formatMessage(s *inspect.Status) string {
 }
 
 // printFetchCommands prints how to get the results of training whose upload has failed.
-func printFetchCommands(w *writer, s *inspect.Status) {
+func printFetchCommands(w *writer, s *inspect.Status, scope string) {
 	w.printf("\nThe model is where training saved it. To copy all files from there, run:\n")
 	claims := s.Claims
 	if s.Source.Workdir != "" {
-		w.printf("  kubectl trainjob cp -n %s %s:. ../%[2]s-results\n", s.Namespace, s.Name)
+		w.printf("  kubectl trainjob cp %s %s:. ../%[2]s-results\n", scope, s.Name)
 	} else if len(claims) == 0 {
 		claims = []inspect.Claim{{Name: "CLAIM"}}
 	}
 	for _, claim := range claims {
-		w.printf("  kubectl trainjob cp -n %s --workdir %s:. %s:. %[2]s\n", s.Namespace, claim.Name, s.Name)
+		w.printf("  kubectl trainjob cp %s --workdir %s:. %s:. %[2]s\n", scope, claim.Name, s.Name)
 	}
 }
 
@@ -167,16 +167,17 @@ func isRepetition(s *inspect.Status, e inspect.Event) bool {
 	return strings.Contains(s.Message, e.Message) || statesCause(e.Message, s.LastFailure) || slices.ContainsFunc(s.Attempts, hasCause)
 }
 
-func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
+// printStatus prints the status as text. scope holds the flags that select the namespace and the cluster in suggested commands.
+func printStatus(out io.Writer, s *inspect.Status, scope string, now time.Time) error {
 	w := &writer{out: out}
 	printFields(w, s, now)
 
 	if err := printAttempts(w, withoutStatedCause(s), now); err != nil {
 		return err
 	}
-	printLogCommand(w, s)
+	printLogCommand(w, s, scope)
 	if s.TrainingFinished && s.State == trainer.TrainJobFailed {
-		printFetchCommands(w, s)
+		printFetchCommands(w, s, scope)
 	} else {
 		printRetryHint(w, s)
 	}

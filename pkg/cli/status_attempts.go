@@ -63,7 +63,7 @@ func printAttempts(out io.Writer, attempts []trainer.AttemptRecord, now time.Tim
 }
 
 // printLogCommand prints the command for the log that best explains the latest failure, if there is such a log.
-func printLogCommand(w *writer, s *inspect.Status) {
+func printLogCommand(w *writer, s *inspect.Status, scope string) {
 	const format = "\nTo see the log of attempt %d, run:\n  %s\n"
 
 	var saved int32
@@ -79,13 +79,13 @@ func printLogCommand(w *writer, s *inspect.Status) {
 		if isUnsaved && pod.Name == f.Pod && !neverRan {
 			runsAgain := pod.Restarts > 0 && pod.State == "Running"
 			container := textIf(f.Container != "", " -c "+f.Container) + textIf(runsAgain, " --previous")
-			w.printf(format, f.Attempt, fmt.Sprintf("kubectl logs %s -n %s%s", pod.Name, s.Namespace, container))
+			w.printf(format, f.Attempt, fmt.Sprintf("kubectl logs %s %s%s", pod.Name, scope, container))
 
 			return
 		}
 	}
 
 	if saved > 0 {
-		w.printf(format, saved, fmt.Sprintf("kubectl trainjob logs %s -n %s --attempt %d", s.Name, s.Namespace, saved))
+		w.printf(format, saved, fmt.Sprintf("kubectl trainjob logs %s %s --attempt %d", s.Name, scope, saved))
 	}
 }

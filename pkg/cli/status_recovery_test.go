@@ -59,7 +59,7 @@ func TestStalledJobStatus(t *testing.T) {
 			if err := cmd.PreRunE(cmd, nil); err != nil {
 				t.Fatal(err)
 			}
-			if err := p.printView(status, func(w io.Writer) error { return printStatus(w, status, builders.Epoch) }); err != nil {
+			if err := p.printView(status, func(w io.Writer) error { return printStatus(w, status, "-n default", builders.Epoch) }); err != nil {
 				t.Fatal(err)
 			}
 			for _, want := range tc.want {
@@ -101,7 +101,7 @@ func TestRestartingJobStatus(t *testing.T) {
 			}
 			now := builders.Time(tc.now)
 			var out strings.Builder
-			if err := printStatus(&out, inspect.NewStatus(&inspect.Objects{Job: job}, now), now); err != nil {
+			if err := printStatus(&out, inspect.NewStatus(&inspect.Objects{Job: job}, now), "-n default", now); err != nil {
 				t.Fatal(err)
 			}
 			for _, want := range []string{

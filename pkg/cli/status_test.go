@@ -15,7 +15,7 @@ import (
 func statusOutput(t *testing.T, status *inspect.Status) string {
 	t.Helper()
 	var out strings.Builder
-	if err := printStatus(&out, status, builders.Epoch); err != nil {
+	if err := printStatus(&out, status, "-n default", builders.Epoch); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()

@@ -67,8 +67,8 @@ func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name, operat
 	}
 
 	if trainjob.IsFinished(job) {
-		return fmt.Errorf(`TrainJob %s/%s is %s and cannot be %s: use "kubectl trainjob rerun -n %[1]s %[2]s" to run it again`,
-			job.Namespace, name, trainjob.TerminalState(job), operation)
+		return fmt.Errorf(`TrainJob %s/%s is %s and cannot be %s: use "kubectl trainjob rerun %[2]s %[5]s" to run it again`,
+			job.Namespace, name, trainjob.TerminalState(job), operation, c.scope())
 	}
 	if err := c.rejectIfKueueManages(ctx, job, operation); err != nil {
 		return err
@@ -113,7 +113,7 @@ func (c *cluster) rejectIfKueueManages(ctx context.Context, job *trainer.TrainJo
 	case queue != nil && queue.Workload != "":
 		workload = "workloads.kueue.x-k8s.io/" + queue.Workload
 	case queue != nil && mayHaveWorkload:
-		workload = fmt.Sprintf("$(kubectl get workloads.kueue.x-k8s.io -n %s -l %s=%s -o name)", job.Namespace, labelKueueJobUID, job.UID)
+		workload = fmt.Sprintf("$(kubectl get workloads.kueue.x-k8s.io %s -l %s=%s -o name)", c.scope(), labelKueueJobUID, job.UID)
 	case mayHaveWorkload && operation == operationResumed:
 		c.warn("if Kueue requires a queue in this namespace, it suspends the TrainJob again: " +
 			"checking that requires permission to list workloads.kueue.x-k8s.io")
@@ -124,7 +124,7 @@ func (c *cluster) rejectIfKueueManages(ctx context.Context, job *trainer.TrainJo
 
 	message := fmt.Sprintf("%s is managed by Kueue, which would revert the change", jobID(job))
 	if operation == operationResumed {
-		message = textutil.JoinSentences(message, collapseWhitespace(queue.DescribeWait(job)))
+		message = textutil.JoinSentences(message, collapseWhitespace(queue.DescribeWait()))
 		if isActive := queue.Workload != "" && !queue.Deactivated; isActive {
 			return errors.New(message) // Reactivating the Workload would not help.
 		}
@@ -132,8 +132,8 @@ func (c *cluster) rejectIfKueueManages(ctx context.Context, job *trainer.TrainJo
 
 	return fmt.Errorf(`%s
 To stop it, deactivate its Workload:
-  kubectl patch -n %[2]s %[3]s --type=merge -p '{"spec":{"active":false}}'
+  kubectl patch %[2]s %[3]s --type=merge -p '{"spec":{"active":false}}'
 To queue it again, reactivate the Workload:
-  kubectl patch -n %[2]s %[3]s --type=merge -p '{"spec":{"active":true}}'
-This requires permission to patch workloads.kueue.x-k8s.io`, message, job.Namespace, workload)
+  kubectl patch %[2]s %[3]s --type=merge -p '{"spec":{"active":true}}'
+This requires permission to patch workloads.kueue.x-k8s.io`, message, c.scope(), workload)
 }

@@ -65,7 +65,7 @@ func testFiveFaults(t *testing.T) {
 		`(?m)^5 .* ago +See above$`,
 		`(?m)^ +OOMKilled: the container's memory limit is 2Gi \(pod 1, node n\d\)\. `,
 		`Lost: .* to restarts and stalls`,
-		"kubectl trainjob logs "+r.job+" -n "+r.namespace+" --attempt 5")
+		"kubectl trainjob logs "+r.job+" -n "+r.namespace+" --kubeconfig=.* --attempt 5")
 
 	for i, want := range []string{"KeyError: 'label'", cudaError, "waiting for rank 3"} {
 		expectMatches(t, plugin("logs", r.job, "--attempt", fmt.Sprint(i+1)), "End of the log of pod "+r.job+"-node-0-1-", want)

@@ -72,7 +72,7 @@ func testLauncherWholeLog(t *testing.T) {
 	waitForSteps(1000)
 	suspend(p.scenario)
 	expectNoPods(p.scenario)
-	hint := p.user.Start(t, "logs", p.job).ExpectExit(1, "kubectl trainjob cp -n "+p.namespace+" job:trainjob-logs .")
+	hint := p.user.Start(t, "logs", p.job).ExpectExit(1, "kubectl trainjob cp -n "+p.namespace+" --kubeconfig=", " job:trainjob-logs .")
 	t.Log(hint.Output())
 	resume(p.scenario)
 	waitForSteps(1400)

@@ -74,12 +74,14 @@ func TestPluginSuspend(t *testing.T) {
 	}
 
 	// This user cannot list Workloads.
-	deactivate := getCommands(plugin.NewEditor(t, &env, namespace), "suspend")[0]
+	editor := plugin.NewEditor(t, &env, namespace)
+	deactivate := getCommands(editor, "suspend")[0]
 	if got := env.TrainJob(t, namespace, "a").Generation; got != generation {
 		t.Errorf("got generation %d, want the TrainJob to stay at %d", got, generation)
 	}
 	shell := env.NewShell(t)
-	shell.Run(t, deactivate)
+	// An administrator runs the command for that user.
+	shell.Run(t, strings.ReplaceAll(deactivate, editor.Kubeconfig, env.Cluster.Kubeconfig()))
 	waitForSuspended(t, namespace, "a")
 	env.Kubectl(t, "-n", namespace, "scale", "trainjob", "a", "--replicas=3")
 	harness.Eventually(t, 2*harness.Timeout, func() string {
