@@ -273,7 +273,8 @@ func printEvents(w *writer, events []inspect.Event, now time.Time) {
 
 	w.printf("\nEvents:\n")
 	for _, e := range events[max(0, len(events)-maxEvents):] {
+		// The message comes last, because it can end with a command.
 		times := textIf(e.Count > 1, fmt.Sprintf(" (%d times)", e.Count))
-		w.printf("%6s  %-8s%s\n", formatAge(e.Time, now), collapseWhitespace(e.Type), collapseWhitespace(e.Reason+": "+e.Message+times))
+		w.printf("%6s  %-8s%s\n", formatAge(e.Time, now), collapseWhitespace(e.Type), collapseWhitespace(e.Reason+times+": "+e.Message))
 	}
 }

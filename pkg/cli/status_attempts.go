@@ -77,7 +77,8 @@ func printLogCommand(w *writer, s *inspect.Status, scope string) {
 		// A pod that its kubelet has rejected has failed without a log.
 		neverRan := pod.State == "Failed" && len(pod.FailedContainers) == 0
 		if isUnsaved && pod.Name == f.Pod && !neverRan {
-			runsAgain := pod.Restarts > 0 && pod.State == "Running"
+			// Until a container runs again, its crash is the current log, and the kubelet has deleted the previous one.
+			runsAgain := pod.Restarts > 0 && pod.Ready
 			container := textIf(f.Container != "", " -c "+f.Container) + textIf(runsAgain, " --previous")
 			w.printf(format, f.Attempt, fmt.Sprintf("kubectl logs %s %s%s", pod.Name, scope, container))
 

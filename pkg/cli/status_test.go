@@ -75,6 +75,18 @@ func TestStatusLineInjection(t *testing.T) {
 	}
 }
 
+func TestLogCommandInCrashLoop(t *testing.T) {
+	for ready, want := range map[bool]string{true: "-c node --previous\n", false: "-c node\n"} {
+		output := statusOutput(t, &inspect.Status{
+			LastFailure: &trainer.Failure{Attempt: 1, Pod: "p", Container: "node"},
+			Pods:        []inspect.Pod{{Name: "p", State: "Running", Restarts: 2, Ready: ready}},
+		})
+		if !strings.Contains(output, want) {
+			t.Errorf("with ready %t: output does not contain %q:\n%s", ready, want, output)
+		}
+	}
+}
+
 func TestProgressBar(t *testing.T) {
 	text := formatProgress(&trainer.TrainerStatus{ProgressPercentage: new(int32(45)), EstimatedRemainingSeconds: new(int32(7200)),
 		Metrics: []trainer.Metric{{Name: "loss", Value: "0.3"}}})
