@@ -43,8 +43,8 @@ type attempt struct {
 	replicatedJobs []string
 	runs           map[string]*jobRun
 	restarts       int32
-	// lastJob is the replicated job whose success completes the attempt.
-	lastJob string
+	// targets holds the replicated jobs whose success completes the attempt.
+	targets []string
 	// startedAt is when the trainer Job was last started or resumed.
 	startedAt time.Time
 	faults    []*podFault
@@ -64,6 +64,8 @@ type attempt struct {
 type jobRun struct {
 	attempt *attempt
 	name    string
+	// execution is that of the latest start or resume of the Job, or nil.
+	execution *execution
 	// started is true once a container has started. claim is the UID of the claim that it has mounted, or "".
 	started bool
 	claim   types.UID
@@ -78,8 +80,8 @@ type jobRun struct {
 	interruptions []*podFault
 	// disruptedPodSucceeded is true if the Job has counted any disrupted pod as succeeded, even one that is not needed.
 	disruptedPodSucceeded bool
-	// lostEvidence is true if a pod that has succeeded was deleted.
-	lostEvidence bool
+	// podWasRemoved is true if a pod that has succeeded was deleted.
+	podWasRemoved bool
 	// recorded is true once status.finishedSteps has listed the replicated job because of this run.
 	recorded bool
 }
@@ -94,16 +96,19 @@ func (c *checker) newAttempt(h *history, js *jobset.JobSet) *attempt {
 		number:     getAttemptNumber(js),
 		revision:   template.Labels[labelRevision],
 		claim:      getLiveUID(c.server.objects[getClaimKey(&template.Spec)]),
-		lastJob:    c.lastJob(),
 		runs:       map[string]*jobRun{},
 		peerErrors: map[string]int{},
 	}
 	for _, rjob := range js.Spec.ReplicatedJobs {
 		a.replicatedJobs = append(a.replicatedJobs, rjob.Name)
 	}
+	a.targets = filter(c.successTargets(), a.includes)
 
 	return a
 }
+
+// includes reports whether the attempt's JobSet has a replicated job.
+func (a *attempt) includes(name string) bool { return slices.Contains(a.replicatedJobs, name) }
 
 // run returns the record of a replicated job. It is never nil.
 func (a *attempt) run(name string) *jobRun {
@@ -122,7 +127,20 @@ func (a *attempt) anyRun(matches func(*jobRun) bool) bool {
 func (a *attempt) isFailing() bool { return a.anyRun(func(run *jobRun) bool { return run.failing }) }
 
 // succeededAt returns when the last of the required Jobs met its success criteria, or zero.
-func (a *attempt) succeededAt() time.Time { return a.run(a.lastJob).succeededAt }
+func (a *attempt) succeededAt() time.Time {
+	var latest time.Time
+	for _, name := range a.targets {
+		at := a.run(name).succeededAt
+		if at.IsZero() {
+			return at
+		}
+		if at.After(latest) {
+			latest = at
+		}
+	}
+
+	return latest
+}
 
 // interruptions returns the disruptions of needed pods that their Jobs have counted as succeeded.
 func (a *attempt) interruptions() []*podFault {
@@ -148,7 +166,7 @@ func (run *jobRun) faults() []*podFault {
 // that has lost a needed pod proves nothing to the controller, which may then repeat the attempt. After the failure of a side job,
 // JobSet deletes a Job that has succeeded but is not complete.
 func (c *checker) hasSucceeded(a *attempt) bool {
-	mayBeErased := a.isFailing() && !a.run(a.lastJob).complete
+	mayBeErased := a.isFailing() && slices.ContainsFunc(a.targets, func(name string) bool { return !a.run(name).complete })
 
 	return a.isFinished() && !a.anyRun(c.hasLostNeededPod) && !mayBeErased && isPastSyncWindow(a.succeededAt())
 }
@@ -159,7 +177,7 @@ func (c *checker) hasLostNeededPod(run *jobRun) bool {
 	disrupted := slices.ContainsFunc(faults, (*podFault).isDisruption)
 
 	switch {
-	case run.name == sideJob:
+	case neverFinishes(run.name):
 		return false
 	case run.name != trainerJob:
 		// A step has no peers, so a replacement is enough, unless the pod exits with code 0 and looks as if it had finished.
@@ -185,6 +203,7 @@ func (c *checker) onJobStarted(job *batchv1.Job, t *execution) {
 	defer c.server.mu.Unlock()
 
 	t.attempt = c.attempts[types.UID(job.Labels[jobset.JobSetUIDKey])]
+	t.attempt.run(getJobName(job)).execution = t
 	if getJobName(job) == trainerJob {
 		t.attempt.startedAt = time.Now()
 	}
@@ -214,6 +233,11 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	}
 	if run.succeededAt.IsZero() && hasCondition(job, batchv1.JobSuccessCriteriaMet) {
 		run.succeededAt = time.Now()
+		if evaluation := a.run(evaluatorJob).execution; evaluation != nil {
+			for _, r := range evaluation.ranks {
+				r.notify()
+			}
+		}
 	}
 
 	countedAsSucceeded := filter(run.faults(), func(f *podFault) bool {
@@ -221,7 +245,9 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 		return f.isDisruption() && pod != nil && pod.UID == f.pod.UID
 	})
 	run.disruptedPodSucceeded = len(countedAsSucceeded) > 0
-	run.interruptions = filter(countedAsSucceeded, func(f *podFault) bool { return run.name != sideJob && isNeeded(job, getIndex(f.pod)) })
+	run.interruptions = filter(countedAsSucceeded, func(f *podFault) bool {
+		return !neverFinishes(run.name) && isNeeded(job, getIndex(f.pod))
+	})
 }
 
 // onJobSetRestarted discards the results of a JobSet's Jobs, because JobSet recreates all of them.

@@ -187,18 +187,23 @@ func (s *simulation) createService(js *jobset.JobSet) {
 	}
 }
 
-// syncJobs creates the Jobs whose dependencies are complete, and suspends, resumes or scales the others. It returns an error if
+// syncJobs creates the Jobs whose dependencies are met, and suspends, resumes or scales the others. It returns an error if
 // the name of a Job is taken.
 func (s *simulation) syncJobs(js *jobset.JobSet, status *jobset.JobSetStatus) error {
-	isIncomplete := func(on jobset.DependsOn) bool {
-		return getJobCounts(status.ReplicatedJobsStatus, on.Name).Succeeded == 0
+	isUnmet := func(on jobset.DependsOn) bool {
+		counts := getJobCounts(status.ReplicatedJobsStatus, on.Name)
+		if on.Status == jobset.DependencyReady {
+			return counts.Ready+counts.Succeeded+counts.Failed == 0
+		}
+
+		return counts.Succeeded == 0
 	}
 	for _, rjob := range js.Spec.ReplicatedJobs {
 		k := jobKey(js.Name, rjob.Name)
 		switch job := s.getCurrentJob(js, rjob.Name); {
 		case job != nil:
 			s.updateJob(js, &rjob, job)
-		case slices.ContainsFunc(rjob.DependsOn, isIncomplete):
+		case slices.ContainsFunc(rjob.DependsOn, isUnmet):
 		case s.server.get(k) != nil:
 			return apierrors.NewAlreadyExists(k.groupResource(), k.name)
 		default:

@@ -112,7 +112,7 @@ func (c *checker) recordPod(a *attempt, write change) {
 		run.started = true
 	}
 	if pod.Status.Phase == corev1.PodSucceeded && getLiveUID(write.after) == "" {
-		run.lostEvidence = true
+		run.podWasRemoved = true
 	}
 
 	for _, f := range a.faults {

@@ -54,7 +54,7 @@ func (s *simulation) runJobController(ctx context.Context, random *rand.Rand) {
 
 			if states[job.UID] == nil {
 				states[job.UID] = &jobState{
-					overQuota: s.inFaultPeriod() && getJobName(job) != sideJob && oneIn(random, 12),
+					overQuota: s.inFaultPeriod() && s.canBeBlocked(getJobName(job)) && oneIn(random, 12),
 					succeeded: map[int]*corev1.Pod{},
 					failures:  map[int]int32{},
 				}

@@ -11,10 +11,13 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// The replicated jobs of the largest pipeline. Each arrow is a dependency with the status Complete:
+// The replicated jobs of the largest pipeline. Each arrow is a dependency with the status Complete, except the server's, which
+// has the status Ready:
 //
 //	dataset --> tokenizer --> node --> upload
-//	                model ----^
+//	                model ----^ ^
+//	               server ------'
+//	evaluator
 //	tensorboard
 const (
 	datasetJob   = "dataset"
@@ -22,6 +25,8 @@ const (
 	modelJob     = "model"
 	trainerJob   = "node"
 	uploadJob    = "upload"
+	serverJob    = "server"
+	evaluatorJob = "evaluator"
 	sideJob      = "tensorboard"
 )
 
@@ -40,6 +45,12 @@ var initializerJobs = []string{datasetJob, tokenizerJob, modelJob}
 type pipeline struct {
 	// initializers is how many of initializerJobs precede training.
 	initializers int
+	// sharded is true if the dataset step has two pods.
+	sharded bool
+	// hasServer is true if the ranks need a Job that never finishes.
+	hasServer bool
+	// hasEvaluator is true if success needs a Job that starts at once, and finishes only after the ranks of its attempt.
+	hasEvaluator bool
 	// hasUpload is true if a step follows training.
 	hasUpload bool
 	// hasSideJob is true if a Job that never finishes runs beside the others.
@@ -53,6 +64,9 @@ type pipeline struct {
 func randomPipeline(random *rand.Rand) pipeline {
 	return pipeline{
 		initializers: random.IntN(len(initializerJobs) + 1),
+		sharded:      oneIn(random, 2),
+		hasServer:    oneIn(random, 4),
+		hasEvaluator: oneIn(random, 4),
 		hasUpload:    oneIn(random, 2),
 		hasSideJob:   oneIn(random, 3),
 		hasSidecar:   oneIn(random, 3),
@@ -62,8 +76,30 @@ func randomPipeline(random *rand.Rand) pipeline {
 
 func (p pipeline) hasSteps() bool { return p.initializers > 0 || p.hasUpload }
 
-// requiredJobs returns the replicated jobs that must succeed. Each depends only on earlier ones.
-func (p pipeline) requiredJobs() []string {
+// neverFinishes reports whether a replicated job runs until it is stopped.
+func neverFinishes(name string) bool { return name == serverJob || name == sideJob }
+
+// isPartner reports whether a replicated job fails and restarts with the ranks.
+func isPartner(name string) bool { return name == serverJob || name == evaluatorJob }
+
+// companions returns the replicated jobs that run beside the stages.
+func (p pipeline) companions() []string {
+	has := map[string]bool{serverJob: p.hasServer, evaluatorJob: p.hasEvaluator, sideJob: p.hasSideJob}
+
+	return filter([]string{serverJob, evaluatorJob, sideJob}, func(name string) bool { return has[name] })
+}
+
+// successTargets returns the replicated jobs whose success completes the TrainJob.
+func (p pipeline) successTargets() []string {
+	if p.hasEvaluator {
+		return []string{p.lastJob(), evaluatorJob}
+	}
+
+	return []string{p.lastJob()}
+}
+
+// stages returns the steps and the trainer job. Each depends only on earlier ones.
+func (p pipeline) stages() []string {
 	names := append(slices.Clone(initializerJobs[:p.initializers]), trainerJob)
 	if p.hasUpload {
 		names = append(names, uploadJob)
@@ -72,7 +108,7 @@ func (p pipeline) requiredJobs() []string {
 	return names
 }
 
-// lastJob returns the replicated job whose success completes the TrainJob.
+// lastJob returns the last of the stages.
 func (p pipeline) lastJob() string {
 	if p.hasUpload {
 		return uploadJob
@@ -87,14 +123,14 @@ func (p pipeline) inputs(name string) []string {
 	case tokenizerJob:
 		return []string{datasetJob}
 	case trainerJob, uploadJob:
-		required := p.requiredJobs()
-		return required[:slices.Index(required, name)]
+		stages := p.stages()
+		return stages[:slices.Index(stages, name)]
 	}
 
 	return nil
 }
 
-// dependsOn returns the inputs of a replicated job that it does not get through another input.
+// dependsOn returns the inputs of a replicated job that it does not get through another input, and its server.
 func (p pipeline) dependsOn(name string) []jobset.DependsOn {
 	var dependencies []jobset.DependsOn
 	for _, input := range p.inputs(name) {
@@ -102,6 +138,9 @@ func (p pipeline) dependsOn(name string) []jobset.DependsOn {
 		if !isIndirect {
 			dependencies = append(dependencies, jobset.DependsOn{Name: input, Status: jobset.DependencyComplete})
 		}
+	}
+	if name == trainerJob && p.hasServer {
+		dependencies = append(dependencies, jobset.DependsOn{Name: serverJob, Status: jobset.DependencyReady})
 	}
 
 	return dependencies
@@ -117,11 +156,18 @@ func (p pipeline) addTo(spec *jobset.JobSetSpec) {
 	newReplicatedJob := func(name string) jobset.ReplicatedJob {
 		rjob := builders.ReplicatedJob(name, "", name)
 		rjob.Template.Spec.BackoffLimit = new(p.stepRetries)
+		if name == datasetJob && p.sharded {
+			rjob.Template.Spec.Parallelism = new(int32(2))
+			rjob.Template.Spec.Completions = new(int32(2))
+		}
 		return rjob
 	}
 
 	spec.ReplicatedJobs = nil
-	for _, name := range p.requiredJobs() {
+	for _, name := range p.companions() {
+		spec.ReplicatedJobs = append(spec.ReplicatedJobs, newReplicatedJob(name))
+	}
+	for _, name := range p.stages() {
 		rjob := node
 		if name != trainerJob {
 			rjob = newReplicatedJob(name)
@@ -137,8 +183,7 @@ func (p pipeline) addTo(spec *jobset.JobSetSpec) {
 		claim := corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: claimTemplate}}
 		spec.VolumeClaimPolicies = []jobset.VolumeClaimPolicy{{Templates: []corev1.PersistentVolumeClaim{claim}}}
 	}
-	if p.hasSideJob {
-		spec.ReplicatedJobs = append(spec.ReplicatedJobs, newReplicatedJob(sideJob))
-		spec.SuccessPolicy = &jobset.SuccessPolicy{Operator: jobset.OperatorAll, TargetReplicatedJobs: []string{p.lastJob()}}
+	if p.hasServer || p.hasSideJob {
+		spec.SuccessPolicy = &jobset.SuccessPolicy{Operator: jobset.OperatorAll, TargetReplicatedJobs: p.successTargets()}
 	}
 }

@@ -65,7 +65,7 @@ func (s *simulation) newExecution(random *rand.Rand, job *batchv1.Job) *executio
 	name := getJobName(job)
 	t := &execution{
 		brokenIndex:   random.IntN(int(*job.Spec.Completions)),
-		unschedulable: s.inFaultPeriod() && name != sideJob && oneIn(random, 8),
+		unschedulable: s.inFaultPeriod() && s.canBeBlocked(name) && oneIn(random, 8),
 		fragile:       !s.elastic && name == trainerJob && oneIn(random, 2),
 		finishAt:      s.pickFinishTime(random, name),
 	}
@@ -73,11 +73,11 @@ func (s *simulation) newExecution(random *rand.Rand, job *batchv1.Job) *executio
 
 	if s.scripted {
 		t.lacksNode = s.lacksNode.Load()
-	} else if s.fullCluster && name != sideJob {
+	} else if s.fullCluster && s.canBeBlocked(name) {
 		excluded, _ := getUnwantedNodes(&job.Spec.Template.Spec)
 		t.unschedulable = t.unschedulable || len(excluded) > 0
 
-		needsPeers := !s.elastic && *job.Spec.Completions > 1
+		needsPeers := name == trainerJob && !s.elastic && *job.Spec.Completions > 1
 		t.lacksNode = needsPeers && !t.unschedulable && s.elapsed() < trainingFaultPeriod && oneIn(random, 3)
 	}
 
@@ -90,8 +90,10 @@ func (s *simulation) pickFinishTime(random *rand.Rand, name string) time.Duratio
 	canStall := s.reporting && !oneIn(random, 10)
 
 	switch {
-	case name == sideJob:
+	case neverFinishes(name):
 		return never
+	case name == uploadJob && s.lateFaults:
+		return s.elapsed() + randomDuration(random, 15*time.Second)
 	case name != trainerJob:
 		return s.elapsed() + randomDuration(random, 3*time.Second)
 	case canStall || s.brokenProgram:
@@ -114,7 +116,7 @@ type rank struct {
 	// pod is the pod as it was created.
 	pod *corev1.Pod
 	key key
-	// wake receives the deletion of the pod, and the loss of another rank.
+	// wake receives the deletion of the pod, the loss of another rank, and the end of training.
 	wake chan struct{}
 	// peerGoneAt is the elapsed time at which the rank notices that another rank is gone.
 	peerGoneAt time.Duration
@@ -162,6 +164,10 @@ func (r *rank) isFirstRank() bool { return r.isTraining() && getIndex(r.pod) == 
 
 // pickFault returns the fault to inject into the pod and its time, or never.
 func (r *rank) pickFault() (kind string, at time.Duration) {
+	if r.lateFaults && getJobName(r.pod) != uploadJob && !oneIn(r.random, 6) {
+		return "", never
+	}
+
 	if r.reporting && r.isFirstRank() && oneIn(r.random, 2) {
 		kind = pick(r.random, podStoppedReporting, podStoppedReporting, podUnready, podUnready, podCrashed)
 		if at = r.elapsed() + randomDuration(r.random, time.Minute); at < trainingFaultPeriod {
@@ -207,6 +213,9 @@ func (r *rank) run(ctx context.Context) {
 	for {
 		r.server.mu.Lock()
 		finishAt := r.execution.finishAt + finishDelay
+		if getJobName(r.pod) == evaluatorJob {
+			finishAt = max(finishAt, r.trainedAt()+finishDelay)
+		}
 		peerGoneAt := r.peerGoneAt
 		r.server.mu.Unlock()
 
@@ -237,6 +246,16 @@ func (r *rank) run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// trainedAt returns the elapsed time at which the trainer Job of the pod's attempt succeeded, or never. The caller must hold the
+// server's mutex.
+func (r *rank) trainedAt() time.Duration {
+	if at := r.execution.attempt.run(trainerJob).succeededAt; !at.IsZero() {
+		return at.Sub(r.start)
+	}
+
+	return never
 }
 
 // awaitRendezvous runs a pod whose peer never starts.
@@ -330,12 +349,17 @@ func (r *rank) recordFault(kind string, healthyAt time.Time) {
 	r.addFault(&podFault{kind: kind, pod: r.pod, execution: r.execution, healthyAt: healthyAt})
 }
 
-// leave disconnects the rank from the other ranks.
+// leave disconnects a rank, or the server, from the ranks.
 func (r *rank) leave() {
 	r.server.mu.Lock()
 	defer r.server.mu.Unlock()
-	for _, peer := range r.execution.ranks {
-		if r.execution.fragile && peer != r {
+
+	affected := r.execution
+	if training := r.execution.attempt.run(trainerJob).execution; training != nil && getJobName(r.pod) == serverJob {
+		affected = training
+	}
+	for _, peer := range affected.ranks {
+		if affected.fragile && peer != r {
 			peer.peerGoneAt = min(peer.peerGoneAt, r.elapsed()+randomDuration(r.random, 2*time.Second))
 			peer.notify()
 		}

@@ -45,6 +45,8 @@ type settings struct {
 	handlesSIGTERM bool
 	// podFaults lists the faults that are injected into pods during podFaultPeriod.
 	podFaults []string
+	// lateFaults is true if the faults of pods and the user's actions mostly wait until training has finished.
+	lateFaults bool
 	// passiveUser is true if the user rarely interferes with the TrainJob, so that it can have several attempts.
 	passiveUser bool
 	// scalingDenied is true if JobSet's webhook denies scaling during faultPeriod.
@@ -87,6 +89,12 @@ func randomSettings(random *rand.Rand, seed uint64) settings {
 
 	if !s.crowded && oneIn(random, 2) {
 		s.pipeline = randomPipeline(random)
+		s.lateFaults = !s.reporting && !s.brokenProgram && oneIn(random, 2)
+	}
+	if s.lateFaults {
+		s.hasUpload = true
+		s.passiveUser = true
+		s.restartedBy = actorController
 	}
 
 	// A run has few types of faults, because the invariants are strictest for attempts that have only one type.
@@ -105,4 +113,9 @@ func randomSettings(random *rand.Rand, seed uint64) settings {
 	}
 
 	return s
+}
+
+// canBeBlocked reports whether the pods of a replicated job can lack a node or quota.
+func (s settings) canBeBlocked(name string) bool {
+	return !s.lateFaults && slices.Contains(s.stages(), name)
 }

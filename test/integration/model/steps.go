@@ -53,7 +53,7 @@ func (c *checker) checkStart(run *jobRun) {
 	for _, name := range c.inputs(run.name) {
 		input := a.history.lastRun(name)
 		switch {
-		case slices.Contains(a.replicatedJobs, name):
+		case a.includes(name):
 			if a.run(name).succeededAt.IsZero() {
 				c.addViolationf("%s has started in attempt %d without waiting for step %s", run.name, a.number, name)
 			}
@@ -68,8 +68,10 @@ func (c *checker) checkStart(run *jobRun) {
 		}
 	}
 
-	if run.name == trainerJob && c.hasSideJob && !slices.Contains(a.replicatedJobs, sideJob) {
-		c.addViolationf("attempt %d trains without its side job", a.number)
+	for _, name := range c.companions() {
+		if a.includes(name) != a.includes(trainerJob) {
+			c.addViolationf("attempt %d has only one of %s and training", a.number, name)
+		}
 	}
 }
 
@@ -85,6 +87,13 @@ func (c *checker) checkRecordedSteps(h *history, after *trainer.TrainJob) {
 				c.addViolationf("step %s is recorded, but its latest run has not succeeded", name)
 				return
 			}
+			if name == trainerJob && c.hasEvaluator && run.attempt.run(evaluatorJob).succeededAt.IsZero() {
+				c.addViolationf("training is recorded, but its evaluator has not succeeded")
+			}
+			if run.podWasRemoved {
+				c.count("recorded although a pod was removed: " + name)
+			}
+			c.count("recorded: " + name)
 			run.recorded = true
 		}
 
@@ -106,22 +115,33 @@ func splitFinishedSteps(job *trainer.TrainJob) (names []string, digests trainer.
 
 // checkNoStepIsForgotten checks that an attempt does not end without a record of the steps that have evidently finished in it.
 func (c *checker) checkNoStepIsForgotten(a *attempt) {
-	isUnrecorded := func(name string) bool { return slices.Contains(a.replicatedJobs, name) && !a.run(name).recorded }
+	isUnrecorded := func(name string) bool { return a.includes(name) && !a.run(name).recorded }
 	for _, name := range c.inputs(c.lastJob()) {
-		// The pods are the evidence, so one that is gone or has had a fault leaves room for doubt.
-		run := a.run(name)
-		isEvident := isPastSyncWindow(run.succeededAt) && !run.lostEvidence && !slices.ContainsFunc(run.faults(), (*podFault).isDisruption)
 		hasInputs := !slices.ContainsFunc(c.inputs(name), isUnrecorded)
-		if isEvident && hasInputs && !c.hasLostNeededPod(run) && !run.recorded {
+		if !isUnrecorded(name) || !hasInputs || !c.hasEvidentlyFinished(a.run(name)) {
+			continue
+		}
+
+		switch {
+		case name == trainerJob && c.hasEvaluator && !c.hasEvidentlyFinished(a.run(evaluatorJob)):
+			c.count(limitUnfinishedEvaluator)
+		case c.server.objects[jobKey(a.history.job.Name, name)] == nil:
+			c.count(limitDeletedJob)
+		default:
 			c.addViolationf("attempt %d has ended without a record of step %s, which has finished", a.number, name)
 		}
 	}
 }
 
-// affectsAttempt reports whether the faults of a replicated job may determine how an attempt ends. Those of a job that does not
-// train do so only if its Job could not handle them.
+// hasEvidentlyFinished reports whether a live read shows that a Job has succeeded, and no disruption leaves room for doubt.
+func (c *checker) hasEvidentlyFinished(run *jobRun) bool {
+	return isPastSyncWindow(run.succeededAt) && !slices.ContainsFunc(run.faults(), (*podFault).isDisruption) && !c.hasLostNeededPod(run)
+}
+
+// affectsAttempt reports whether the faults of a replicated job may determine how an attempt ends. Those of a step or a side
+// job do so only if its Job could not handle them.
 func (c *checker) affectsAttempt(run *jobRun) bool {
-	return run.name == trainerJob || run.failing || c.hasLostNeededPod(run) || c.blocksDependents(run)
+	return run.name == trainerJob || isPartner(run.name) || run.failing || c.hasLostNeededPod(run) || c.blocksDependents(run)
 }
 
 // blocksDependents reports whether a step has succeeded, but a lost pod keeps its Job from completing.

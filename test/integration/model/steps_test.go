@@ -29,6 +29,10 @@ var (
 		handlesSIGTERM: true,
 		pipeline:       pipeline{initializers: 2, hasUpload: true},
 	}
+	pipelineWithPartners = settings{
+		restartedBy: actorController,
+		pipeline:    pipeline{initializers: 1, sharded: true, hasServer: true, hasEvaluator: true, hasUpload: true},
+	}
 	retryingPipeline = settings{
 		restartedBy: actorController,
 		pipeline:    pipeline{initializers: 3, hasUpload: true, hasSideJob: true, hasSidecar: true, stepRetries: 2},
@@ -122,6 +126,22 @@ var stories = map[string]story{
 		restarts: 1,
 		counted:  1,
 		runs:     map[string]int{datasetJob: 1, trainerJob: 2, sideJob: 2},
+	},
+	"a finished shard and a finished rank are removed, and the upload fails after the evaluator has succeeded": {
+		settings: pipelineWithPartners,
+		events: func(s *script) {
+			for _, name := range []string{datasetJob, trainerJob} {
+				pod := s.advanceTo(name)
+				s.exit(pod, 0)
+				pod.drain()
+				s.settle()
+			}
+			s.exit(s.advanceTo(evaluatorJob), 0)
+			s.inject(s.advanceTo(uploadJob), podCrashed)
+		},
+		restarts: 1,
+		counted:  1,
+		runs:     map[string]int{datasetJob: 1, serverJob: 1, trainerJob: 1, evaluatorJob: 1, uploadJob: 2},
 	},
 	"a sidecar fails before a broken GPU is reported": {
 		settings: retryingPipeline,
@@ -255,6 +275,62 @@ func TestLostSideJobOfPredecessor(t *testing.T) {
 	})
 }
 
+// The pod is gone before the controller sees that its Job has given up.
+func TestEvictionUsesLastRetry(t *testing.T) {
+	want := completed
+	want.restarts = 1
+
+	for _, name := range []string{sideJob, uploadJob} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, retryingPipeline, want, func(s *script) {
+				s.startTrainJob(1)
+				for range retryingPipeline.stepRetries {
+					s.inject(s.advanceTo(name), podCrashed)
+				}
+
+				pod := s.advanceTo(name)
+				resumeJobs := s.stallWatch(jobs)
+				resumeJobSets := s.stallWatch(jobSets)
+				pod.injectFault(s.ctx, podEvicted, pod.newReporter())
+				s.exit(pod, 143)
+				resumeJobs()
+				resumeJobSets()
+
+				s.advanceTo("")
+				s.wantCause(pod.pod)
+			})
+		})
+	}
+}
+
+// Without a backoffLimit, the JobSet never fails, because the Job of the side job waits for its lost pod.
+func TestStallBesideFailingSideJob(t *testing.T) {
+	want := result{state: trainer.TrainJobFailed, reason: trainer.FailureNodeLost}
+
+	runScript(t, settings{reporting: true, pipeline: pipeline{hasSideJob: true}}, want, func(s *script) {
+		s.startTrainJob(1)
+		s.loseNode(s.podOf(sideJob))
+		s.inject(s.pod(0), podUnready)
+	})
+}
+
+// JobSet cannot recreate the Job of the side job until its lost pod is gone.
+func TestJobSetRestartsDuringSuspension(t *testing.T) {
+	runScript(t, settings{restartedBy: actorJobSet, pipeline: pipeline{hasSideJob: true}}, restartedOnce, func(s *script) {
+		s.startTrainJob(2)
+		side := s.podOf(sideJob)
+		s.inject(s.pod(0), podCrashed)
+		s.patch(actorUser, scriptedJob, harness.SuspendPatch)
+		s.settle()
+		s.loseNode(side)
+		s.stopDeletedPods()
+		s.patch(actorUser, scriptedJob, harness.ResumePatch)
+
+		time.Sleep(longestRestart)
+		side.deleteNode(s.ctx)
+	})
+}
+
 // podOf returns a running pod of a replicated job.
 func (s *script) podOf(name string) *rank {
 	s.t.Helper()
@@ -302,7 +378,7 @@ func (s *script) advanceTo(name string) *rank {
 			if isWanted && getIndex(r.pod) == 0 {
 				return r
 			}
-			if !isWanted && getJobName(r.pod) != sideJob {
+			if !isWanted && r.canFinish() {
 				r.exit(s.ctx, 0)
 			}
 		}
@@ -311,6 +387,18 @@ func (s *script) advanceTo(name string) *rank {
 	s.t.Fatalf("The TrainJob has not advanced to %q", name)
 
 	return nil
+}
+
+// canFinish reports whether a pod would exit by itself.
+func (r *rank) canFinish() bool {
+	r.server.mu.Lock()
+	defer r.server.mu.Unlock()
+
+	if getJobName(r.pod) == evaluatorJob {
+		return r.trainedAt() != never
+	}
+
+	return !neverFinishes(getJobName(r.pod))
 }
 
 func (s *script) isHealthy(a *attempt) bool {

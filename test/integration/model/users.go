@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -104,6 +105,10 @@ func (s *simulation) randomLimits(random *rand.Rand) trainer.RunPolicy {
 func (s *simulation) newUserActors(random *rand.Rand) []actor {
 	users := []actor{s.newUserActor("job-0")}
 
+	if s.lateFaults {
+		users = append(users, s.interfereWithUpload)
+	}
+
 	// Most runs with progress reporting have only one user. With two users, a TrainJob is usually modified before it can
 	// stall.
 	hasSecondUser := !s.passiveUser
@@ -128,13 +133,7 @@ func (s *simulation) newUserActors(random *rand.Rand) []actor {
 // actions on it.
 func (s *simulation) newUserActor(name string) actor {
 	return func(ctx context.Context, random *rand.Rand) {
-		t := target{
-			job:      key{resource: trainJobs, name: name},
-			jobSet:   key{resource: jobSets, name: name},
-			snapshot: snapshotKey(name),
-			gang:     key{resource: podGroups, name: name},
-			claim:    claimKey(name),
-		}
+		t := newTarget(name)
 
 		// Repeating a small subset of the actions covers rare states more often than choosing from all actions each time.
 		subset := []action{pick(random, actions...), pick(random, actions...), pick(random, actions...)}
@@ -154,6 +153,21 @@ func (s *simulation) newUserActor(name string) actor {
 			case s.hasSteps() && oneIn(random, 8):
 				subset[0](s, random, t) // These matter only after several attempts.
 			}
+		}
+	}
+}
+
+// interfereWithUpload waits until training is recorded as finished, and then performs an action that may invalidate the record.
+func (s *simulation) interfereWithUpload(ctx context.Context, random *rand.Rand) {
+	t := newTarget("job-0")
+	for s.elapsed() < podFaultPeriod && sleep(ctx, randomDuration(random, 2*time.Second)) {
+		job := s.server.trainJob(s.server.get(t.job))
+		if job == nil {
+			continue
+		}
+		if names, _ := splitFinishedSteps(job); slices.Contains(names, trainerJob) {
+			pick(random, (*simulation).deleteClaim, (*simulation).replaceSnapshot, (*simulation).evict)(s, random, t)
+			return
 		}
 	}
 }
@@ -189,6 +203,16 @@ type target struct {
 	snapshot key
 	gang     key
 	claim    key
+}
+
+func newTarget(name string) target {
+	return target{
+		job:      key{resource: trainJobs, name: name},
+		jobSet:   key{resource: jobSets, name: name},
+		snapshot: snapshotKey(name),
+		gang:     key{resource: podGroups, name: name},
+		claim:    claimKey(name),
+	}
 }
 
 // action is an operation performed by a user, an administrator or Kueue.

@@ -1,0 +1,8 @@
+package model
+
+// The checker accepts these outcomes, and counts them. Each is a heading under "Limitations" in docs/reference/recovery.md.
+const (
+	limitUnfinishedEvaluator = "limit: Training runs again until its evaluator has finished"
+	limitDeletedJob          = "limit: A deleted Job runs again"
+	limitJobSetWaits         = "limit: JobSet waits for a lost pod"
+)
