@@ -68,3 +68,26 @@ func TestCrashAfterWaitingForQuota(t *testing.T) {
 		return ""
 	})
 }
+
+// The quota leaves room for only one of the pods of the second attempt.
+func TestWaitForQuotaAfterRestart(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, bundledRuntime(t, torchRuntime), withBackoffLimit(0))
+	_, pods := f.waitForAttempt(1)
+	f.setQuota("pods=1")
+	f.evict(pods[1], exit{code: 143})
+
+	alone := f.waitForPodOf("node", pods...)
+	f.waitFor("the quota", func(s *trainer.TrainJobStatus) bool { return s.Reason == trainer.ReasonQuotaExceeded })
+	kubelet.exitContainer(alone, mainContainer, rendezvousTimeout)
+
+	status := f.waitFor("the end of the attempt", func(s *trainer.TrainJobStatus) bool { return len(s.Attempts) == 2 })
+	t.Log(status.Message)
+	if got := status.Attempts[1]; got.Rule != "PodNotStarted" || got.Reason != trainer.FailurePodNotStarted {
+		t.Fatalf("got attempt %+v, want one that has waited for a pod", got)
+	}
+
+	env.Kubectl(t, "-n", f.namespace, "delete", "quota", "team")
+	f.waitForAttempt(3)
+	expectCounts(t, f.complete(), 2, 0)
+}
