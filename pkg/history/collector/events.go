@@ -2,19 +2,16 @@ package collector
 
 import (
 	"context"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/klog/v2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/pkg/util/panics"
+	"github.com/trainjob/controller/pkg/history/metrics"
+	"github.com/trainjob/controller/pkg/util/eventwatch"
 )
 
 // maxPendingEvents is the maximum number of buffered events. When it is reached, the watches block until a write succeeds.
@@ -28,37 +25,26 @@ var eventSelectors = []fields.Set{
 	{"involvedObject.kind": "Pod", "type": corev1.EventTypeWarning},
 }
 
-// watchEvents records the selected events until ctx is canceled. It does not use an informer, because a tenant can
-// create any number of events and an informer would cache them all. No list request is needed, because a watch
-// without a resourceVersion starts by sending the existing events.
+// watchEvents records the selected events until ctx is canceled.
 func (c *Collector) watchEvents(ctx context.Context, selector fields.Set) {
-	wait.UntilWithContext(ctx, func(ctx context.Context) {
-		w, err := c.events.Watch(ctx, metav1.ListOptions{FieldSelector: selector.String()})
-		if err == nil {
-			c.receiveEvents(ctx, w)
-		} else if ctx.Err() == nil {
-			klog.FromContext(ctx).Error(err, "Failed to watch events", "selector", selector)
-		}
-	}, 5*time.Second)
-}
-
-// receiveEvents records the events from w until w is closed or ctx is canceled. Expired events remain in the history.
-func (c *Collector) receiveEvents(ctx context.Context, w watch.Interface) {
-	defer w.Stop()
-
-	for change := range w.ResultChan() {
-		e, ok := change.Object.(*corev1.Event)
-		if !ok || change.Type == watch.Deleted {
-			continue
+	record := func(change watch.EventType, e *corev1.Event) {
+		if change == watch.Deleted {
+			return // Expired events remain in the history.
 		}
 
-		_ = panics.Catch(klog.FromContext(ctx), func() { c.onEvent(trimEvent(e)) })
+		c.onEvent(trimEvent(e))
 		select {
 		case c.pendingEvents <- struct{}{}:
 		case <-ctx.Done():
-			return
 		}
 	}
+
+	eventwatch.Watcher{
+		Client:        c.events,
+		FieldSelector: selector.String(),
+		Handle:        record,
+		CountError:    metrics.InformerErrors.WithLabelValues("events").Inc,
+	}.Run(ctx)
 }
 
 func (c *Collector) onEvent(e *corev1.Event) {

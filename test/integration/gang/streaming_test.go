@@ -22,7 +22,7 @@ func TestStreamingLists(t *testing.T) {
 		}
 	}
 
-	want := sets.New("trainjobs", "trainingruntimes", "clustertrainingruntimes", "jobsets", "jobs", "pods", "configmaps", "events")
+	want := sets.New("trainjobs", "trainingruntimes", "clustertrainingruntimes", "jobsets", "jobs", "pods", "configmaps")
 	if missing := want.Difference(streamed); missing.Len() > 0 {
 		t.Errorf("the controller did not stream %v", sets.List(missing))
 	}

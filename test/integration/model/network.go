@@ -376,7 +376,8 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 	go func() {
 		defer writer.Close()
 
-		if query.Get("sendInitialEvents") == "true" {
+		isStreamingList := query.Get("sendInitialEvents") == "true"
+		if isStreamingList || !query.Has("resourceVersion") {
 			var objects []*object
 			objects, version = server.list(resource)
 			for _, o := range objects {
@@ -384,6 +385,8 @@ func (n *network) watch(request *http.Request, resource, purpose string, random 
 					send(watch.Added, nil, o)
 				}
 			}
+		}
+		if isStreamingList {
 			send(watch.Bookmark, nil, newInitialEventsEndBookmark(resource, version))
 		}
 

@@ -203,7 +203,7 @@ func newAttackerNamespace(t *testing.T) string {
 	t.Cleanup(func() {
 		for _, resource := range []schema.GroupVersionResource{trainJobs, runtimes, jobSets, configMaps, events} {
 			prefix := etcdPrefix(resource, namespace)
-			callEtcd(t, "deleterange", map[string][]byte{"key": []byte(prefix), "range_end": []byte(prefix + "\xff")})
+			callEtcd(t, "deleterange", map[string][]byte{"key": []byte(prefix), "range_end": []byte(prefix + "\xff\xff")})
 		}
 	})
 	return namespace
