@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -16,11 +15,9 @@ import (
 	"strings"
 	"testing"
 
-	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"sigs.k8s.io/yaml"
 
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -28,31 +25,24 @@ import (
 // labelStored exempts an object from the webhooks, like one that was stored before they were installed.
 const labelStored = "example.com/stored"
 
-// limitedProcess is a binary that runs with the memory settings of its Deployment.
+// The memory settings of the attacked processes. The controller's Deployment allows more, which would hide a regression.
+const (
+	memoryLimit = 512 << 20
+	goMemLimit  = "460MiB"
+)
+
+// limitedProcess is a binary that must stay within memoryLimit.
 type limitedProcess struct {
 	*harness.Controller
 	name, binary, kubeconfig string
 	flags                    []string
-	goMemLimit               string
-	limit                    int
 }
 
-func newLimitedProcess(t *testing.T, name, manifest, kubeconfig string, flags ...string) *limitedProcess {
+func newLimitedProcess(t *testing.T, name, kubeconfig string, flags ...string) *limitedProcess {
 	t.Helper()
 	binary, err := harness.BuildBinary(t.Context(), "./cmd/"+name, false) // The race detector multiplies memory usage.
 	harness.Must(t, err)
-	data, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", manifest, "deployment.yaml"))
-	harness.Must(t, err)
-	var deployment appsv1.Deployment
-	harness.Must(t, yaml.Unmarshal(data, &deployment))
-	container := deployment.Spec.Template.Spec.Containers[0]
-	p := &limitedProcess{name: name, binary: binary, kubeconfig: kubeconfig, flags: flags, limit: int(container.Resources.Limits.Memory().Value())}
-	for _, variable := range container.Env {
-		if variable.Name == "GOMEMLIMIT" {
-			p.goMemLimit = variable.Value
-		}
-	}
-	return p
+	return &limitedProcess{name: name, binary: binary, kubeconfig: kubeconfig, flags: flags}
 }
 
 // victims holds the processes under attack, and another tenant who must be able to start TrainJobs.
@@ -94,8 +84,8 @@ func newVictims(t *testing.T) *victims {
 		harness.Must(t, err)
 	}
 	v.processes = []*limitedProcess{
-		newLimitedProcess(t, "trainjob-controller", "deploy/base", env.ControllerKubeconfig(), flags...),
-		newLimitedProcess(t, "trainjob-history", "history", env.Cluster.Kubeconfig(),
+		newLimitedProcess(t, "trainjob-controller", env.ControllerKubeconfig(), flags...),
+		newLimitedProcess(t, "trainjob-history", env.Cluster.Kubeconfig(),
 			"--database="+filepath.Join(t.TempDir(), "history.db"), "--web-bind-address="+webAddress),
 	}
 	t.Cleanup(func() {
@@ -120,7 +110,7 @@ func (v *victims) restart(t *testing.T) {
 	t.Helper()
 	v.kill()
 	for _, p := range v.processes {
-		t.Setenv("GOMEMLIMIT", p.goMemLimit)
+		t.Setenv("GOMEMLIMIT", goMemLimit)
 		var err error
 		p.Controller, err = harness.LaunchController(p.binary, p.kubeconfig, env.LogFile(), p.flags...)
 		harness.Must(t, err)
@@ -153,8 +143,8 @@ func (v *victims) expectWithinLimits(t *testing.T, when string) {
 	for _, p := range v.processes {
 		peak := p.PeakMemory(t) // This fails if the process has exited.
 		summary += fmt.Sprintf(", %s %d MiB", p.name, peak>>20)
-		if peak > p.limit {
-			t.Errorf("%s: %s used %d MiB, which exceeds its limit of %d MiB", when, p.name, peak>>20, p.limit>>20)
+		if peak > memoryLimit {
+			t.Errorf("%s: %s used %d MiB, which exceeds its limit of %d MiB", when, p.name, peak>>20, memoryLimit>>20)
 		}
 	}
 	t.Log(summary)

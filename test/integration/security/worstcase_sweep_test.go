@@ -89,7 +89,7 @@ func attackWebhooks(t *testing.T, v *victims, kind *attackedKind, groups [][]str
 			requests.Go(func() { send(v.fromAddress(i), a) })
 		}
 		requests.Wait()
-		if controller := v.processes[0]; controller.PeakMemory(t) > controller.limit {
+		if controller := v.processes[0]; controller.PeakMemory(t) > memoryLimit {
 			v.expectUnharmed(t, fmt.Sprintf("%+v", batch))
 			v.restart(t)
 		}
