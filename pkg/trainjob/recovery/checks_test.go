@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -85,6 +87,25 @@ func TestCustomCheckExcludesNode(t *testing.T) {
 			expect(t, "nodes", []trainer.AvoidedNode{{Name: "node-p1", Reason: "LinkDown", Faulty: true, Excluded: true}}, d.Recovery.Nodes)
 			expect(t, "cause", "LinkDown: mlx5_0 is down (pod 1, node node-p1, container nccl-check)", trainjob.DescribeFailure(d.LastFailure))
 		})
+	}
+}
+
+// A tenant can create any number of pods that have the same index, and blame it.
+func TestBlameIsLinear(t *testing.T) {
+	blame := reportExit(`"scope":"Peer","faultyIndexes":[0` + strings.Repeat(",0", report.MaxFaultyIndexes-1) + `]`)
+	sameIndex := func(pod *corev1.Pod) { pod.Annotations[batchv1.JobCompletionIndexAnnotation] = "0" }
+	allocations := func(pods int) float64 {
+		var opts []option
+		for i := range pods {
+			opts = append(opts, pod(fmt.Sprint("p", i), declared, blame, sameIndex))
+		}
+		in := newWorld(checkFailed(opts...)...).input(9)
+
+		return testing.AllocsPerRun(1, func() { recovery.Decide(in) })
+	}
+
+	if growth := allocations(40) / allocations(10); growth > 6 {
+		t.Errorf("four times as many pods need %.1f times as many allocations", growth)
 	}
 }
 
