@@ -1,0 +1,150 @@
+package lifecycle
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/controller/logs"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
+)
+
+// syncDeadline marks a TrainJob as failed when its deadline expires, and then deletes its JobSet.
+func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
+	job := c.Informers.TrainJob(key)
+	if job == nil {
+		return 0, nil
+	}
+	if js := c.Informers.JobSet(key); shouldDeleteJobSet(job, js) {
+		return 0, c.deleteJobSet(ctx, js, job.Status.Reason)
+	}
+
+	now := c.Clock.Now()
+	deadline, ok := trainjob.Deadline(job, c.DeadlineFrom, now)
+	if !ok {
+		return 0, nil
+	}
+	if now.Before(deadline) {
+		return deadline.Sub(now), nil
+	}
+
+	return c.enforceDeadline(ctx, job, deadline, now)
+}
+
+// enforceDeadline finishes a TrainJob whose deadline has expired. It returns a delay if it must wait for a log first.
+func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob, deadline, now time.Time) (time.Duration, error) {
+	// Completion takes precedence over the deadline. Get the JobSet from the API server, because failing the TrainJob
+	// is irreversible and the status update would not conflict if the cached JobSet were stale.
+	var js *jobset.JobSet
+	if !trainjob.UsesExternalRuntime(job) {
+		live, err := c.JobSetClient.JobsetV1alpha2().JobSets(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
+		if err != nil && !apierrors.IsNotFound(err) {
+			return 0, fmt.Errorf("failed to get JobSet: %w", err)
+		}
+		if err == nil && trainjob.GetOwnership(job, live) == trainjob.Owned {
+			js = live
+		}
+	}
+
+	children, err := c.getChildren(ctx, job, js)
+	if err != nil {
+		return 0, err
+	}
+
+	observed := c.observe(job, js, children, now)
+	observed.Failure = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: c.deadlineMessage(job, js, now)}
+
+	// Deleting the JobSet deletes the logs. The wait is measured from the deadline, so it adds nothing to a backlog.
+	attempt := logs.Attempt{
+		Job:         job,
+		JobSet:      js,
+		Children:    children,
+		Cause:       jobstatus.CauseOfEnd(job, observed, now),
+		Suspects:    observed.Decision.Suspects,
+		EndTime:     deadline,
+		IsConfirmed: true,
+	}
+	if wait := c.logs.Sync(attempt, now); wait > 0 {
+		return wait, nil
+	}
+
+	next := jobstatus.Next(job, observed, now)
+	if _, err := c.WriteStatus(ctx, job, next, observed); err != nil {
+		return 0, err
+	}
+	if next.Reason == trainer.ReasonDeadlineExceeded {
+		c.Metrics.DeadlineEnforced(c.Clock.Since(deadline))
+	}
+
+	// Do not wait for the watch event, which would put the deletion behind every other expired TrainJob.
+	finished := *job
+	finished.Status = *next
+	if shouldDeleteJobSet(&finished, js) {
+		return 0, c.deleteJobSet(ctx, js, next.Reason)
+	}
+	return 0, nil
+}
+
+// deadlineMessage returns the message for an expired deadline. js may be nil.
+func (c *Controller) deadlineMessage(job *trainer.TrainJob, js *jobset.JobSet, now time.Time) string {
+	start, resumed := trainjob.DeadlineStart(job, c.DeadlineFrom, now)
+	verb := "created"
+	if resumed {
+		verb = "resumed"
+	}
+
+	message := fmt.Sprintf("The TrainJob did not finish within %d seconds (activeDeadlineSeconds) of being %s at %s.",
+		*trainjob.Limits(job).ActiveDeadlineSeconds, verb, start.UTC().Format(time.RFC3339))
+	if js != nil && slices.ContainsFunc(js.Spec.VolumeClaimPolicies, trainjob.DeletesClaims) {
+		message += " The PersistentVolumeClaims from volumeClaimPolicies are deleted with the JobSet."
+	}
+
+	switch status := &job.Status; {
+	case status.State == trainer.TrainJobPending:
+		message += fmt.Sprintf(" It was Pending (%s): %s", status.Reason, status.Message)
+	case status.State == trainer.TrainJobSuspended && trainjob.IsQueued(job):
+		message += fmt.Sprintf(" It was waiting in Kueue queue %q. Time spent in the queue counts toward the deadline.",
+			job.Labels[trainer.LabelKueueQueueName])
+	case status.State == trainer.TrainJobSuspended:
+		message += " It was suspended. Time spent suspended counts toward the deadline."
+	}
+
+	return message
+}
+
+// shouldDeleteJobSet reports whether the JobSet is still active after the controller has failed the TrainJob. A finished
+// JobSet is not deleted, because users may need its pod logs.
+func shouldDeleteJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
+	failedLastAttempt := trainjob.TerminalState(job) == trainer.TrainJobFailed && trainjob.IsSingleAttempt(js)
+	stopped := failedLastAttempt || trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) ||
+		trainjob.FailedWithReason(job, trainer.ReasonProgressDeadlineExceeded)
+	return stopped && !trainjob.UsesExternalRuntime(job) && trainjob.JobSetActive(js) && trainjob.GetOwnership(job, js) == trainjob.Owned
+}
+
+// deleteJobSet deletes a JobSet unless it has changed, because it may have finished. A change enqueues the TrainJob again.
+func (c *Controller) deleteJobSet(ctx context.Context, js *jobset.JobSet, reason string) error {
+	if _, deleted := c.deletedJobSets.Get(js.UID); deleted {
+		return nil
+	}
+
+	err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Delete(ctx, js.Name, deleteOptions(js))
+	switch {
+	case err == nil:
+		c.deletedJobSets.Add(js.UID, nil)
+		klog.FromContext(ctx).Info("Deleted JobSet", "reason", reason)
+	case !apierrors.IsNotFound(err):
+		return fmt.Errorf("failed to delete JobSet: %w", controller.WrapConflict(err))
+	}
+
+	return nil
+}

@@ -1,0 +1,215 @@
+package lifecycle
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/test/util/builders"
+	ct "github.com/trainjob/controller/test/util/controllertest"
+)
+
+func TestSyncDeadline(t *testing.T) {
+	// setupExpiredJob creates a TrainJob and its JobSet, and advances the clock to the deadline.
+	setupExpiredJob := func(f *fixture, opts ...builders.TrainJobOption) *jobset.JobSet {
+		job := builders.TrainJob("a", append(opts, builders.Deadline(60))...)
+		js := builders.JobSet(job, builders.Jobs(builders.ActiveStatus("node")))
+		f.Set(job, js)
+		f.Step(time.Minute)
+		return js
+	}
+
+	singleAttempt := func(js *jobset.JobSet) { js.Labels[trainer.LabelAttempt] = "1" }
+	failed := builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "")
+
+	runWithFixture(t, "deletes the JobSet of the last attempt, unless it has finished", func(t *testing.T, f *fixture) {
+		job := builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, builders.Epoch))
+		f.Set(job, builders.JobSet(job, singleAttempt, failed))
+		f.sync(f.c.syncDeadline, 0)
+		f.Set(builders.JobSet(job, singleAttempt))
+		f.sync(f.c.syncDeadline, 0, deleteJobSet)
+	})
+
+	runWithFixture(t, "does not count a restart for an attempt that fails at the deadline", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f, func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(3)) })
+		f.Set(builders.JobSet(f.job(), singleAttempt, failed))
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
+		ct.Expect(t, "reason", trainer.ReasonDeadlineExceeded, f.job().Status.Reason)
+		ct.Expect(t, "restarts", 0, f.job().Status.Restarts)
+	})
+
+	runWithFixture(t, "fails the TrainJob and then deletes the JobSet", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f, builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Epoch))
+		f.Clock.SetTime(builders.Time(45))
+		f.sync(f.c.syncDeadline, 15*time.Second)
+		f.Clock.SetTime(builders.Time(62))
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
+		const message = "The TrainJob did not finish within 60 seconds (activeDeadlineSeconds) of being created at 2026-03-01T12:00:00Z." +
+			" It was Pending (WaitingForPods): WaitingForPods."
+		ct.Expect(t, "message", message, f.job().Status.Message)
+		ct.Expect(t, "jobsStatus", []trainer.JobStatus{{Name: "node", Active: 1}}, f.job().Status.JobsStatus)
+		f.ExpectEvents("Warning DeadlineExceeded " + message)
+		_, delay := f.Metric("deadline_enforcement_delay_seconds")
+		ct.Expect(t, "enforcement delay", 2, delay)
+
+		f.expectBackgroundDeletion(deleteJobSet)
+		f.sync(f.c.syncDeadline, 0)
+	})
+
+	runWithFixture(t, "keeps that order while the namespace has a backlog", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f, builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Epoch), func(job *trainer.TrainJob) {
+			job.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60)), ActiveDeadlineFrom: trainer.DeadlineFromCreation}
+			job.Status.StartTime = &metav1.Time{Time: builders.Epoch}
+		})
+		f.c.deadlineQueue.Add(cache.NewObjectName(builders.Namespace, "other"))
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
+	})
+
+	for queue, want := range map[string]string{"": " It was suspended. ", "q": ` It was waiting in Kueue queue "q". `} {
+		runWithFixture(t, "explains why a suspended TrainJob did not run, queue="+queue, func(t *testing.T, f *fixture) {
+			setupExpiredJob(f, builders.Suspend(true), builders.State(trainer.TrainJobSuspended, trainer.ReasonSuspended, builders.Epoch),
+				func(job *trainer.TrainJob) { job.Labels = map[string]string{trainer.LabelKueueQueueName: queue} })
+			f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
+			if got := f.job().Status.Message; !strings.Contains(got, want) {
+				t.Errorf("got message %q, want it to contain %q", got, want)
+			}
+		})
+	}
+
+	runWithFixture(t, "completion takes precedence even if the cache is stale", func(t *testing.T, f *fixture) {
+		js := setupExpiredJob(f)
+		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
+		f.SetLive(js)
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
+		ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
+		f.ExpectCount(0, "deadline_enforcement_delay_seconds")
+	})
+
+	runWithFixture(t, "ignores the JobSet of an older TrainJob", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f)
+		f.Set(builders.JobSet(builders.TrainJob("a", builders.UID("older")), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")))
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
+		ct.Expect(t, "state", trainer.TrainJobFailed, f.job().Status.State)
+		f.Set(builders.JobSet(builders.TrainJob("a", builders.UID("older"))))
+		f.sync(f.c.syncDeadline, 0)
+	})
+
+	runWithFixture(t, "reports active Jobs while the pods of a deleted JobSet are running", func(t *testing.T, f *fixture) {
+		active := []trainer.JobStatus{{Name: "node", Active: 1}}
+		js := setupExpiredJob(f, builders.Suspend(true), func(job *trainer.TrainJob) {
+			job.Status.State, job.Status.JobsStatus = trainer.TrainJobSuspended, active
+		})
+		f.Delete(js)
+		f.Set(builders.Pod(js, "p0"))
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
+		ct.Expect(t, "reason", trainer.ReasonDeadlineExceeded, f.job().Status.Reason)
+		ct.Expect(t, "jobsStatus", active, f.job().Status.JobsStatus)
+	})
+
+	runWithFixture(t, "only writes the status of a TrainJob with an external runtime", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f, withExternalRuntime)
+		f.sync(f.c.syncDeadline, 0, writeStatus)
+		f.sync(f.c.syncDeadline, 0)
+	})
+
+	runWithFixture(t, "does not fail the TrainJob if getting the JobSet fails", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f)
+		f.Fail(getJobSet, ct.ErrUnavailable)
+		f.expectSyncError(f.c.syncDeadline, controller.Retryable, getJobSet)
+	})
+
+	runWithFixture(t, "does not fail a TrainJob that has changed", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f)
+		f.SetLive(f.job())
+		f.expectSyncError(f.c.syncDeadline, controller.Stale, getJobSet, writeStatus)
+		f.ExpectEvents()
+		f.ExpectCount(0, "deadline_enforcement_delay_seconds")
+	})
+
+	runWithFixture(t, "does not delete a JobSet that has finished", func(t *testing.T, f *fixture) {
+		js := setupExpiredJob(f, withDeadlineExceeded)
+		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
+		f.SetLive(js)
+		f.expectSyncError(f.c.syncDeadline, controller.Stale, deleteJobSet)
+		f.SyncCaches()
+		f.sync(f.c.syncDeadline, 0)
+	})
+
+	runWithFixture(t, "does not delete a JobSet again while it is still cached", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f, withDeadlineExceeded)
+		_, err := f.trySync(f.c.syncDeadline, deleteJobSet)
+		f.Must(err)
+		f.sync(f.c.syncDeadline, 0)
+	})
+
+	runWithFixture(t, "records the runtime's default TTL if the TrainJob has no status yet", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f)
+		runtime := builders.ClusterTrainingRuntime("torch", builders.TorchSpec())
+		runtime.Spec.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: new(int32(5))}
+		snapshot, err := runtimesnapshot.Encode(f.job(), runtimesnapshot.FromClusterTrainingRuntime(runtime))
+		f.Must(err)
+		f.Set(snapshot)
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
+		f.sync(f.c.syncTTL, 5*time.Second)
+	})
+
+	runWithFixture(t, "retries until the JobSet is deleted", func(t *testing.T, f *fixture) {
+		js := setupExpiredJob(f, withDeadlineExceeded)
+		f.Fail(deleteJobSet, ct.ErrWebhook)
+		f.expectSyncError(f.c.syncDeadline, controller.Permanent, deleteJobSet)
+		f.Fail(deleteJobSet, nil)
+		f.DeleteLive(js)
+		f.sync(f.c.syncDeadline, 0, deleteJobSet)
+	})
+
+	for name, opt := range map[string]builders.TrainJobOption{
+		"is complete":               withComplete,
+		"failed for another reason": builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch),
+		"is managed by MultiKueue":  managedByMultiKueue,
+	} {
+		runWithFixture(t, "ignores a TrainJob that "+name, func(t *testing.T, f *fixture) {
+			setupExpiredJob(f, opt)
+			f.sync(f.c.syncDeadline, 0)
+		})
+	}
+
+	retention := func(policy jobset.RetentionPolicyType) []jobset.VolumeClaimPolicy {
+		return []jobset.VolumeClaimPolicy{{RetentionPolicy: &jobset.VolumeRetentionPolicy{WhenDeleted: &policy}}}
+	}
+	for name, tc := range map[string]struct {
+		policies []jobset.VolumeClaimPolicy
+		want     bool
+	}{
+		"reports that claims are deleted by default": {policies: []jobset.VolumeClaimPolicy{{}}, want: true},
+		"reports that claims are deleted":            {policies: retention(jobset.RetentionPolicyDelete), want: true},
+		"does not mention retained claims":           {policies: retention(jobset.RetentionPolicyRetain)},
+	} {
+		runWithFixture(t, name, func(t *testing.T, f *fixture) {
+			js := setupExpiredJob(f)
+			js.Spec.VolumeClaimPolicies = tc.policies
+			f.Set(js)
+			f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
+			ct.Expect(t, "message mentions deleted claims", tc.want,
+				strings.Contains(f.job().Status.Message, "volumeClaimPolicies are deleted with the JobSet"))
+		})
+	}
+
+	runWithFixture(t, "measures the deadline from the last resume", func(t *testing.T, f *fixture) {
+		f.c.DeadlineFrom = trainer.DeadlineFromResume
+		setupExpiredJob(f, builders.Suspend(true))
+		f.sync(f.c.syncDeadline, 0)
+		f.Set(builders.TrainJob("a", builders.Deadline(60), builders.State(trainer.TrainJobRunning, "PodsReady", builders.Time(50)),
+			func(job *trainer.TrainJob) { job.Status.ResumeTime = &metav1.Time{Time: builders.Time(50)} }))
+		f.sync(f.c.syncDeadline, 50*time.Second)
+		f.Step(50 * time.Second)
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
+		ct.ExpectContains(t, f.job().Status.Message, "of being resumed at 2026-03-01T12:00:50Z")
+	})
+}

@@ -1,0 +1,82 @@
+package lifecycle
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
+	"github.com/trainjob/controller/pkg/trainjob/pending"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
+)
+
+// observe returns the inputs of the status. js is the JobSet that the TrainJob controls, or nil.
+func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, now time.Time) jobstatus.Observed {
+	observed := jobstatus.Observed{DeadlineFrom: c.DeadlineFrom}
+	if trainjob.UsesExternalRuntime(job) {
+		return observed
+	}
+	observed.JobSet = js
+	observed.Pods, _ = podinfo.Summarize(job, js, children, now)
+	observed.Pods.BlockedBy, _ = pending.Blocker(job, js, children, now)
+
+	// If this is the first status, the runtime's default TTL and backoffLimit have not been recorded yet.
+	snapshot := c.Informers.Snapshot(job)
+	isFirst := job.Status.RuntimeSnapshot == nil && !trainjob.HasForeignStatus(job)
+	if isFirst && snapshot != nil {
+		if runtime, err := c.SnapshotCache.Decode(snapshot); err == nil {
+			observed.Snapshot = runtimesnapshot.Reference(snapshot)
+			observed.RunPolicy = runtime.Spec.RunPolicy
+		}
+	}
+
+	defaulted := trainjob.WithRunPolicy(job, observed.RunPolicy)
+	in := recovery.Input{Job: defaulted, JobSet: js, Children: children, LogErrors: c.logs.Errors(job), Now: now}
+	observed.Decision = recovery.Decide(in)
+
+	return observed
+}
+
+// getChildren returns the Jobs and pods that decide whether training has succeeded. js is the live JobSet, or nil.
+func (c *Controller) getChildren(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) (podinfo.Children, error) {
+	cached := c.Informers.Children(job, js)
+	children := cached
+
+	cachedSuccess := slices.ContainsFunc(cached.Jobs, func(job *podinfo.Job) bool { return job.SuccessCriteriaMet })
+	mayHaveSucceeded := cachedSuccess || hasInactiveJob(js)
+	if js != nil && mayHaveSucceeded {
+		var err error
+		if children, err = c.GetLiveChildren(ctx, job, js); err != nil {
+			return podinfo.Children{}, err
+		}
+	}
+
+	// A pod that is gone can still show that training was interrupted.
+	children.FailedPods = slices.Concat(c.failedPods(job), cached.Pods)
+
+	return children, nil
+}
+
+// hasInactiveJob reports whether a JobSet counts a Job without active pods. That is all that it shows of a Job that has met
+// its success criteria, until the Job's other pods have terminated. js may be nil.
+func hasInactiveJob(js *jobset.JobSet) bool {
+	if js == nil || len(js.Status.ReplicatedJobsStatus) == 0 {
+		return false
+	}
+
+	var inactive int32
+	for i := range js.Spec.ReplicatedJobs {
+		inactive += js.Spec.ReplicatedJobs[i].Replicas
+	}
+	for _, status := range js.Status.ReplicatedJobsStatus {
+		inactive -= status.Active
+	}
+
+	return inactive > 0
+}
