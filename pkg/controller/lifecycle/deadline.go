@@ -14,7 +14,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/pkg/controller/logs"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 )
@@ -64,17 +63,7 @@ func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob,
 	observed := c.observe(job, js, children, now)
 	observed.Failure = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: c.deadlineMessage(job, js, now)}
 
-	// Deleting the JobSet deletes the logs. The wait is measured from the deadline, so it adds nothing to a backlog.
-	attempt := logs.Attempt{
-		Job:         job,
-		JobSet:      js,
-		Children:    children,
-		Cause:       jobstatus.CauseOfEnd(job, observed, now),
-		Suspects:    observed.Decision.Suspects,
-		EndTime:     deadline,
-		IsConfirmed: true,
-	}
-	if wait := c.logs.Sync(attempt, now); wait > 0 {
+	if wait := c.saveLogs(job, children, observed, deadline, now); wait > 0 {
 		return wait, nil
 	}
 

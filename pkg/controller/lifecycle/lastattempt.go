@@ -8,6 +8,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller/logs"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
@@ -16,7 +17,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
-// observe returns the inputs of the status. js is the JobSet that the TrainJob controls, or nil.
+// observe returns the inputs of the final status, which records the attempt that the deadline ends.
+// js is the JobSet that the TrainJob controls, or nil.
 func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, now time.Time) jobstatus.Observed {
 	observed := jobstatus.Observed{DeadlineFrom: c.DeadlineFrom}
 	if trainjob.UsesExternalRuntime(job) {
@@ -41,6 +43,22 @@ func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, children 
 	observed.Decision = recovery.Decide(in)
 
 	return observed
+}
+
+// saveLogs saves the logs of the last attempt, which are deleted with the JobSet. It returns a delay if they have not been read
+// yet. The wait is measured from the deadline, so it adds nothing to a backlog.
+func (c *Controller) saveLogs(job *trainer.TrainJob, children podinfo.Children, observed jobstatus.Observed, deadline, now time.Time) time.Duration {
+	attempt := logs.Attempt{
+		Job:         job,
+		JobSet:      observed.JobSet,
+		Children:    children,
+		Cause:       jobstatus.CauseOfEnd(job, observed, now),
+		Suspects:    observed.Decision.Suspects,
+		EndTime:     deadline,
+		IsConfirmed: true,
+	}
+
+	return c.logs.Sync(attempt, now)
 }
 
 // getChildren returns the Jobs and pods that decide whether training has succeeded. js is the live JobSet, or nil.

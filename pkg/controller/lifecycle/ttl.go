@@ -15,7 +15,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// syncTTL deletes a finished TrainJob whose TTL has expired.
+// syncTTL deletes a finished TrainJob whose TTL has expired (KEP-2899). Until then, it returns the remaining time, after which
+// the work queue calls it again.
 func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
 	job := c.Informers.TrainJob(key)
 	if job == nil || trainjob.IsBeingDeleted(job) {
@@ -30,6 +31,7 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Du
 		return remaining, nil
 	}
 
+	// The cache can be stale. The preconditions protect a TrainJob that a user has since recreated with the same name.
 	err := c.TrainerClient.TrainerV1alpha1().TrainJobs(job.Namespace).Delete(ctx, job.Name, deleteOptions(job))
 	if apierrors.IsNotFound(err) {
 		return 0, nil
