@@ -74,3 +74,13 @@ func TestDefaultManifests(t *testing.T) {
 		t.Errorf("got %d runtimes and %d TrainJobs, want at least 5 and 10", len(runtimes), jobs)
 	}
 }
+
+func TestExampleRuntimes(t *testing.T) {
+	for name, document := range readManifests(t, "examples/runtimes") {
+		var runtime trainer.TrainingRuntime
+		if err := yaml.UnmarshalStrict(document, &runtime); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		expectValid(t, name, ValidateRuntime(&runtime.ObjectMeta, &runtime.Spec))
+	}
+}

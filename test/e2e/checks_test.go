@@ -21,16 +21,12 @@ import (
 // documentedChecksRuntime returns the runtime with driver-check and nccl-check from the preflight guide, for CPUs.
 func documentedChecksRuntime(t *testing.T) trainer.TrainingRuntimeSpec {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(harness.SourceDir(), "docs", "admin", "preflight.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, block, _ := strings.Cut(string(page), "\n```yaml\n")
-	block, _, _ = strings.Cut(block, "\n```")
-	block = strings.NewReplacer(`"nccl"`, `"gloo"`, ".cuda(dist.get_node_local_rank())", "", "nvidia.com/gpu: 8", "").Replace(block)
+	manifest, err := os.ReadFile(harness.ArtifactPath("examples", "runtimes", "torch-checked.yaml"))
+	harness.Must(t, err)
+	forCPUs := strings.NewReplacer(`"nccl"`, `"gloo"`, ".cuda(dist.get_node_local_rank())", "", "nvidia.com/gpu: 8", "").Replace(string(manifest))
 
 	var runtime trainer.ClusterTrainingRuntime
-	if err := yaml.UnmarshalStrict([]byte(block), &runtime); err != nil {
+	if err := yaml.UnmarshalStrict([]byte(forCPUs), &runtime); err != nil {
 		t.Fatal(err)
 	}
 	_, spec := testbed.ExampleWithSpec("torch", runtime.Spec)
@@ -40,7 +36,7 @@ func documentedChecksRuntime(t *testing.T) trainer.TrainingRuntimeSpec {
 
 // givenCustomChecks starts a TrainJob with two pods whose documented checks run beside an initializer and a sidecar. nvidia-smi
 // reports the given driver version. change modifies nccl-check.
-func givenCustomChecks(t *testing.T, description, driver string, change func(*corev1.Container)) *scenario {
+func givenCustomChecks(t *testing.T, description, driver string, change func(*corev1.Container), opts ...builders.TrainJobOption) *scenario {
 	t.Helper()
 	spec := documentedChecksRuntime(t)
 	pod := firstPod(&spec)
@@ -65,7 +61,8 @@ func givenCustomChecks(t *testing.T, description, driver string, change func(*co
 		t.Fatal(err)
 	}
 	training := trainer.Trainer{NumNodes: new(int32(2)), NumProcPerNode: new(int32(2)), Command: []string{"true"}}
-	env.NewTrainJob(t, s.namespace, s.job, builders.Trainer(training), func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(0)) })
+	withoutRetries := func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(0)) }
+	env.NewTrainJob(t, s.namespace, s.job, append([]builders.TrainJobOption{builders.Trainer(training), withoutRetries}, opts...)...)
 
 	return s
 }
@@ -88,6 +85,9 @@ func TestCustomChecks(t *testing.T) {
 	t.Parallel()
 	const currentDriver = "580.65.06"
 	unchanged := func(*corev1.Container) {}
+	breakNetwork := func(check *corev1.Container) {
+		check.Env = append(check.Env, corev1.EnvVar{Name: "GLOO_SOCKET_IFNAME", Value: "missing0"})
+	}
 
 	t.Run("OldDriver", func(t *testing.T) {
 		t.Parallel()
@@ -113,10 +113,17 @@ func TestCustomChecks(t *testing.T) {
 
 	t.Run("BrokenNetwork", func(t *testing.T) {
 		skipIfShort(t)
-		s := givenCustomChecks(t, "a missing network interface", currentDriver, func(check *corev1.Container) {
-			check.Env = append(check.Env, corev1.EnvVar{Name: "GLOO_SOCKET_IFNAME", Value: "missing0"})
-		})
+		s := givenCustomChecks(t, "a missing network interface", currentDriver, breakNetwork)
 		expectOneReschedule(s, "PreflightFailed")
 		s.then("its status names the check", expectMessage("container nccl-check"))
+	})
+
+	// torchrun's summary of eight processes is longer than the end of the log that the kubelet keeps.
+	t.Run("EightProcesses", func(t *testing.T) {
+		skipIfShort(t)
+		wholeNode := builders.Trainer(trainer.Trainer{NumProcPerNode: new(int32(8)), Command: []string{"true"}})
+		givenCustomChecks(t, "eight processes without a network interface", currentDriver, breakNetwork, wholeNode).
+			then("the TrainJob fails", func(s *scenario) { s.t.Log(s.waitForState(trainer.TrainJobFailed, trainingTimeout).Status.Message) }).
+			then("its status names the exception", expectMessage("RuntimeError", "missing0", "container nccl-check"))
 	})
 }

@@ -15,7 +15,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
-	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/e2e/testbed"
@@ -134,11 +133,9 @@ func (s *scenario) claimUIDs() []types.UID {
 // testRestartInPlace uses the runtime that the recovery guide offers to clusters without a queue.
 func testRestartInPlace(t *testing.T) {
 	t.Parallel()
-	blocks := harness.Manifests(t, "tasks/recovery.md")
-	var documented trainer.ClusterTrainingRuntime
-	harness.Must(t, yaml.UnmarshalStrict([]byte(blocks[len(blocks)-1]), &documented))
+	documented := testbed.ExampleRuntime("torch-in-place")
 
-	r := newHookScenario(t, 2, func(spec *trainer.TrainingRuntimeSpec) { _, *spec = testbed.ExampleWithSpec("torch", documented.Spec) })
+	r := newHookScenario(t, 2, func(spec *trainer.TrainingRuntimeSpec) { _, *spec = testbed.ExampleWithSpec("torch", documented) })
 	r.submitWithFault(1, "if not state[0]: "+raiseKeyError)
 	pods := r.uids()
 

@@ -29,7 +29,7 @@ import (
 const (
 	claimTemplateBlock = iota
 	claimTrainJobBlock
-	sliceRuntimeBlock
+	_ // an excerpt of the runtime
 	sliceTrainJobBlock
 )
 
@@ -169,7 +169,9 @@ func annotatePod(t *testing.T, pod *corev1.Pod, annotations string) {
 func TestTrainerReplicas(t *testing.T) {
 	t.Parallel()
 	namespace, blocks := env.Namespace(t), harness.Manifests(t, "tasks/devices.md")
-	env.NewNamedRuntime(t, namespace, "jax-two-slices", harness.WithHeldPods(runtimeSpecFromManifest(t, blocks[sliceRuntimeBlock])))
+	manifest, err := os.ReadFile(harness.ArtifactPath("examples", "runtimes", "jax-two-slices.yaml"))
+	harness.Must(t, err)
+	env.NewNamedRuntime(t, namespace, "jax-two-slices", harness.WithHeldPods(runtimeSpecFromManifest(t, string(manifest))))
 	applyManifest(t, namespace, strings.Replace(blocks[sliceTrainJobBlock], `google.com/tpu: "4"`, `cpu: "1"`, 1))
 	job := env.WaitForState(t, namespace, "gemma", trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Timeout)
 	if *job.Status.Resources.NumNodes != 4 {

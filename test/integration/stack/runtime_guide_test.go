@@ -33,7 +33,7 @@ func TestPreflightGuide(t *testing.T) {
 	env.WaitForState(t, "preflight-demo", "trial", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 
 	// The documented runtime must fail the TrainJob after a fatal check.
-	runtime, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes("preflight-demo").Get(t.Context(), "team-preflight", metav1.GetOptions{})
+	runtime, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes("preflight-demo").Get(t.Context(), "team-torch", metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
