@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"io"
 	"slices"
 	"sync"
 
@@ -10,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // Accept the same kubeconfigs as kubectl.
@@ -41,8 +43,12 @@ type cluster struct {
 	sources sync.Map
 }
 
-func (o *options) connect() (*cluster, error) {
-	config, err := o.config.ToRESTConfig()
+// connect returns a client for the cluster and the namespace that the flags select. It sends no request.
+func (o *options) connect() (*cluster, error) { return newCluster(o.config, o.ErrOut) }
+
+// newCluster returns a client for the cluster and the namespace that the flags select. It prints each warning once to warnings.
+func newCluster(flags *genericclioptions.ConfigFlags, warnings io.Writer) (*cluster, error) {
+	config, err := flags.ToRESTConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -50,10 +56,10 @@ func (o *options) connect() (*cluster, error) {
 	// Commands send requests in bursts. Avoid delays from client-side throttling.
 	config.QPS = 100
 	config.Burst = 200
-	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
+	config.WarningHandler = rest.NewWarningWriter(warnings, rest.WarningWriterOptions{Deduplicate: true})
 
-	c := &cluster{config: config, flags: o.clusterFlags()}
-	if c.namespace, _, err = o.config.ToRawKubeConfigLoader().Namespace(); err != nil {
+	c := &cluster{config: config, flags: clusterFlags(flags)}
+	if c.namespace, _, err = flags.ToRawKubeConfigLoader().Namespace(); err != nil {
 		return nil, err
 	}
 	if c.core, err = kubernetes.NewForConfig(config); err != nil {
@@ -72,12 +78,12 @@ func (o *options) connect() (*cluster, error) {
 	return c, nil
 }
 
-func (o *options) clusterFlags() []string {
+func clusterFlags(config *genericclioptions.ConfigFlags) []string {
 	var flags []string
-	if file := *o.config.KubeConfig; file != "" {
+	if file := *config.KubeConfig; file != "" {
 		flags = append(flags, "--kubeconfig="+file)
 	}
-	if name := *o.config.Context; name != "" {
+	if name := *config.Context; name != "" {
 		flags = append(flags, "--context="+name)
 	}
 
@@ -148,7 +154,7 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 	})
 
 	read("pods", func() (err error) {
-		o.Pods, err = c.listPods(ctx, name)
+		o.Pods, err = c.listPods(ctx, listOptionsForJobSet(name))
 		return err
 	})
 
@@ -185,8 +191,14 @@ func (c *cluster) listClaims(ctx context.Context, name string) []inspect.Claim {
 	return claims
 }
 
-func (c *cluster) listPods(ctx context.Context, name string) ([]corev1.Pod, error) {
-	return list[corev1.Pod](ctx, c, "pods", c.core.CoreV1().Pods(c.namespace), listOptionsForJobSet(name))
+// listJobs returns the TrainJobs of the namespace, sorted by name.
+func (c *cluster) listJobs(ctx context.Context) ([]trainer.TrainJob, error) {
+	return list[trainer.TrainJob](ctx, c, "trainjobs", c.trainer.TrainJobs(c.namespace), metav1.ListOptions{})
+}
+
+// listPods returns the selected pods of the namespace, sorted by name.
+func (c *cluster) listPods(ctx context.Context, options metav1.ListOptions) ([]corev1.Pod, error) {
+	return list[corev1.Pod](ctx, c, "pods", c.core.CoreV1().Pods(c.namespace), options)
 }
 
 // getRuntime reads the current version of a runtime.

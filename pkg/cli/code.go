@@ -20,11 +20,13 @@ import (
 
 // The runtime patch of the run command, and its volumes.
 const (
-	codeManager       = "trainer.kubeflow.org/run"
-	codeVolume        = "trainjob-code"
-	archiveVolume     = "trainjob-archive"
-	claimVolumePrefix = "trainjob-claim-"
+	codeManager   = "trainer.kubeflow.org/run"
+	codeVolume    = "trainjob-code"
+	archiveVolume = "trainjob-archive"
 )
+
+// claimVolumePrefix starts the names of the volumes that mountClaim adds.
+const claimVolumePrefix = "trainjob-claim-"
 
 // codeSecretType identifies the Secrets that hold an archive.
 const codeSecretType corev1.SecretType = "trainer.kubeflow.org/code"

@@ -52,7 +52,7 @@ it and prints no objects. Objects of other API groups in the files are printed u
 				errs = append(errs, c.addFromCluster(cmd.Context(), name))
 			}
 			for _, file := range files {
-				errs = append(errs, o.readDocuments(file, c.addDocument))
+				errs = append(errs, readDocuments(o.In, file, c.addDocument))
 			}
 			if err := errors.Join(errs...); err != nil {
 				return err
@@ -92,16 +92,16 @@ func (c *conversion) addFromCluster(ctx context.Context, arg string) error {
 		name = rest
 	}
 
-	cluster, err := c.connect()
+	client, err := c.connect()
 	if err != nil {
 		return err
 	}
 
 	resource := schema.GroupVersionResource{Group: convert.Group, Version: convert.Version, Resource: "pytorchjobs"}
-	object, err := cluster.dynamic.Resource(resource).Namespace(cluster.namespace).Get(ctx, name, metav1.GetOptions{})
+	object, err := client.dynamic.Resource(resource).Namespace(client.namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return fmt.Errorf("PyTorchJob %q not found in namespace %s: select another namespace with -n, or pass a file with -f",
-			name, cluster.namespace)
+			name, client.namespace)
 	}
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ func TestConvertFiles(t *testing.T) {
 		wantLog string
 	}{
 		"other objects are kept": {
-			input:     "# comment\n---\n" + unrelatedYAML + "---\n" + job,
+			input:     "# comment\n---\napiVersion: v1\nkind: Secret\nmetadata: {name: token}\nunknown: field\n---\n" + job,
 			wantKinds: []string{"Secret", "TrainingRuntime", "TrainJob"},
 			wantLog:   "Warning: standard input, document 3: spec.runPolicy.backoffLimit",
 		},

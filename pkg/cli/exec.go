@@ -181,7 +181,7 @@ func (o *execOptions) runInPod(
 
 // connectStreams calls run with the streams that the flags select. As in kubectl exec, the output is not filtered.
 func (o *execOptions) connectStreams(ctx context.Context, run func(remotecommand.StreamOptions) error) error {
-	streams := remotecommand.StreamOptions{Stdout: o.stdout.out, Stderr: o.stderr.out}
+	streams := remotecommand.StreamOptions{Stdout: o.stdout.unfiltered(), Stderr: o.stderr.unfiltered()}
 	if o.stdin {
 		streams.Stdin = o.In
 	}

@@ -132,7 +132,7 @@ func (o *historyOptions) printJobs(out io.Writer, jobs []history.Summary, now ti
 	}
 
 	table := tabwriter.NewWriter(out, 0, 8, 3, ' ', 0)
-	w := &writer{out: table}
+	w := newWriter(table)
 	w.printf("%sNAME\tSTATE\tREASON\tRUNTIME\tPODS\tRESTARTS\tAGE\tRUN TIME\tDELETED\tSUBMITTER\tCOMMAND\tMESSAGE\n",
 		textIf(o.all, "NAMESPACE\t"))
 
@@ -148,8 +148,8 @@ func (o *historyOptions) printJobs(out io.Writer, jobs []history.Summary, now ti
 			valueOrDash(collapseWhitespace(job.Message)))
 	}
 
-	if w.err != nil {
-		return w.err
+	if w.Err() != nil {
+		return w.Err()
 	}
 
 	return table.Flush()
@@ -165,7 +165,7 @@ func (o *historyOptions) show(ctx context.Context, c *historyClient, name string
 
 // printHistory prints the timeline, pods and stored logs of a TrainJob from the history server.
 func printHistory(out io.Writer, record *history.Record, now time.Time) error {
-	w := &writer{out: out}
+	w := newWriter(out)
 	if record.DeletionReason != "" {
 		w.printf("Deleted at: %s (%s)\n", record.Deleted.UTC().Format(time.RFC3339), record.DeletionReason)
 	}
@@ -173,11 +173,11 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	o := record.Objects(now)
 	printSource(w, inspect.GetSource(o.Job))
 	printRecovery(w, inspect.NewStatus(o, record.EndTime(now)), now)
-	if w.err == nil {
-		w.err = printTimeline(out, record.Timeline(now))
+	if err := printTimeline(w, record.Timeline(now)); err != nil {
+		return err
 	}
-	if w.err == nil {
-		w.err = printPods(out, inspect.AllPods(o))
+	if err := printPods(w, inspect.AllPods(o)); err != nil {
+		return err
 	}
 	if record.LogsHidden {
 		w.printf("\nTo see the saved logs, you need permission to get pods/log.\n")
@@ -188,15 +188,15 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 			log.Pod, log.Container, log.Attempt, strings.TrimSuffix(log.Text, "\n"))
 	}
 
-	return w.err
+	return w.Err()
 }
 
 func printTimeline(out io.Writer, t *timeline.Timeline) error {
-	w := &writer{out: out}
+	w := newWriter(out)
 	w.printf("TrainJob %s/%s, created %s\n", t.Namespace, t.Name, t.Start.UTC().Format(time.RFC3339))
 	for _, m := range t.Entries {
 		w.printf("%9s  %s%s\n", "+"+m.Time.Sub(t.Start.Time).Round(time.Second).String(),
 			textIf(m.Warning, "! "), collapseWhitespace(m.Object+" "+m.Message))
 	}
-	return w.err
+	return w.Err()
 }

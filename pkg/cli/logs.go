@@ -22,26 +22,35 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// logOptions holds the flags of the logs command.
-type logOptions struct {
-	*options
+// logSelection selects the logs of a TrainJob, and specifies where to print them.
+type logSelection struct {
+	out    *writer
+	errOut *writer
+	// container is "" for each pod's main container, and any that has failed or delays it.
 	container string
-	index     int
-	all       bool
-	follow    bool
-	previous  bool
-	tail      int64
-	since     time.Duration
-	attempt   int32
-	// hasAttempt reports whether --attempt is set.
-	hasAttempt func() bool
-
+	// index selects one training pod, unless it is negative.
+	index int
+	// all includes the pods that do not train.
+	all bool
+	// follow, previous, tail and since are as in kubectl logs. A negative tail selects all lines.
+	follow   bool
+	previous bool
+	tail     int64
+	since    time.Duration
 	// omitPrefix prints the lines without the index of their pod.
 	omitPrefix bool
 }
 
+// logOptions holds the flags of the logs command.
+type logOptions struct {
+	logSelection
+	attempt int32
+	// hasAttempt reports whether --attempt is set.
+	hasAttempt func() bool
+}
+
 func newLogsCommand(o *options) *cobra.Command {
-	l := &logOptions{options: o}
+	l := &logOptions{logSelection: logSelection{out: o.stdout, errOut: o.stderr}}
 	cmd := o.setupJobCommand(&cobra.Command{
 		Use:   "logs NAME",
 		Short: "Print the logs of a TrainJob's pods",
@@ -108,13 +117,13 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		l.printCopyCommand(c, f.job)
 	}
 	if len(saved)+len(f.followed) == 0 {
-		fmt.Fprintln(l.ErrOut, "Warning:", l.newNoLogsError(c, f.job, nil))
+		fmt.Fprintln(l.errOut, "Warning:", l.newNoLogsError(c, f.job, nil))
 	}
 
 	return f.printResult()
 }
 
-// printOnce prints the logs one after another. An error in one of them does not affect the others.
+// printOnce prints the saved and the live logs as they are now.
 func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) error {
 	objects, err := c.getJobAndPods(ctx, name)
 	if err != nil {
@@ -131,19 +140,9 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 		return err
 	}
 
-	var result error
-	for _, container := range started {
-		pod := container.pod
-		printer := &logPrinter{out: l.stdout, prefix: l.prefixOf(container, indexes)}
-
-		err := c.printLog(ctx, pod.Name, l.podLogOptions(container.name), printer)
-		if apierrors.IsForbidden(err) || l.stdout.hasFailed() || ctx.Err() != nil {
-			return err
-		}
-		if err != nil {
-			fmt.Fprintf(l.ErrOut, "%s%s: %v\n", printer.prefix, pod.Name, err)
-			result = errAlreadyReported
-		}
+	complete, err := l.print(ctx, c, started, indexes)
+	if err != nil {
+		return err
 	}
 
 	if len(saved) > 0 || len(started) == 0 {
@@ -152,11 +151,35 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 	if len(saved)+len(started) == 0 {
 		return l.newNoLogsError(c, objects.Job, pods)
 	}
+	if !complete {
+		return errAlreadyReported
+	}
 
-	return result
+	return nil
 }
 
-func (l *logOptions) podLogOptions(container string) corev1.PodLogOptions {
+// print prints logs one after another, and reports whether it could read all of them. It returns an error that affects all logs,
+// and prints any other.
+func (l *logSelection) print(ctx context.Context, c *cluster, containers []podContainer, indexes inspect.Indexes) (complete bool, _ error) {
+	complete = true
+	for _, container := range containers {
+		pod := container.pod
+		printer := &logPrinter{out: l.out, prefix: l.prefixOf(container, indexes)}
+
+		err := c.printLog(ctx, pod.Name, l.podLogOptions(container.name), printer)
+		if apierrors.IsForbidden(err) || l.out.Err() != nil || ctx.Err() != nil {
+			return false, err
+		}
+		if err != nil {
+			fmt.Fprintf(l.errOut, "%s%s: %v\n", printer.prefix, pod.Name, err)
+			complete = false
+		}
+	}
+
+	return complete, nil
+}
+
+func (l *logSelection) podLogOptions(container string) corev1.PodLogOptions {
 	options := corev1.PodLogOptions{Container: container, Follow: l.follow, Previous: l.previous}
 	if l.tail >= 0 {
 		options.TailLines = &l.tail
@@ -169,7 +192,7 @@ func (l *logOptions) podLogOptions(container string) corev1.PodLogOptions {
 }
 
 // validateContainer rejects a --container that none of the pods has.
-func (l *logOptions) validateContainer(pods []*corev1.Pod) error {
+func (l *logSelection) validateContainer(pods []*corev1.Pod) error {
 	names := sets.New[string]()
 	for _, pod := range pods {
 		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
@@ -203,7 +226,7 @@ func (l *logOptions) newNoLogsError(c *cluster, job *trainer.TrainJob, pods []*c
 }
 
 // selectPods returns the pods that match the flags, sorted by index.
-func (l *logOptions) selectPods(objects *inspect.Objects, indexes inspect.Indexes) []*corev1.Pod {
+func (l *logSelection) selectPods(objects *inspect.Objects, indexes inspect.Indexes) []*corev1.Pod {
 	pods := inspect.SortPodsByIndex(objects.Pods)
 	failure := objects.Job.Status.LastFailure
 	onlyTraining := !l.all && slices.ContainsFunc(pods, isTrainingPod)
@@ -230,7 +253,7 @@ type podContainer struct {
 
 // selectContainers returns the started containers whose logs are printed. Unless --container is set, those are each pod's main
 // container, and any other container that has failed or that the pod is waiting for.
-func (l *logOptions) selectContainers(job *trainer.TrainJob, pods []*corev1.Pod) []podContainer {
+func (l *logSelection) selectContainers(job *trainer.TrainJob, pods []*corev1.Pod) []podContainer {
 	// While following, omit the init containers of a normal start.
 	showsWait := !l.follow || job.Status.BlockedBy != nil
 
@@ -253,12 +276,12 @@ func (l *logOptions) selectContainers(job *trainer.TrainJob, pods []*corev1.Pod)
 }
 
 // mainContainerOf returns the container whose log is always printed.
-func (l *logOptions) mainContainerOf(pod *corev1.Pod) string {
+func (l *logSelection) mainContainerOf(pod *corev1.Pod) string {
 	return cmp.Or(l.container, podinfo.MainContainer(pod))
 }
 
 // prefixOf returns the prefix of each line of a log, such as "[0] " or "[0 check-net] ".
-func (l *logOptions) prefixOf(container podContainer, indexes inspect.Indexes) string {
+func (l *logSelection) prefixOf(container podContainer, indexes inspect.Indexes) string {
 	label := textIf(!l.omitPrefix, indexes.Label(container.pod))
 	if container.name != l.mainContainerOf(container.pod) {
 		label = strings.TrimSpace(label + " " + container.name)

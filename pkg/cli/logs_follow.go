@@ -31,7 +31,7 @@ var errDeleted = errors.New("was deleted")
 
 // follower prints the logs and the state changes of a TrainJob until it finishes.
 type follower struct {
-	*logOptions
+	*logSelection
 	cluster *cluster
 	name    string
 
@@ -92,8 +92,8 @@ func (s *logStream) hasEnded() bool {
 	}
 }
 
-func (l *logOptions) newFollower(c *cluster, name string) *follower {
-	return &follower{logOptions: l, cluster: c, name: name, streams: map[streamKey]*logStream{}}
+func (l *logSelection) newFollower(c *cluster, name string) *follower {
+	return &follower{logSelection: l, cluster: c, name: name, streams: map[streamKey]*logStream{}}
 }
 
 // wait returns when the TrainJob has finished and its logs are printed.
@@ -101,7 +101,7 @@ func (f *follower) wait(ctx context.Context) error {
 	ctx, f.abort = context.WithCancelCause(ctx)
 	defer f.abort(nil)
 
-	err := f.cluster.follow(ctx, f.ErrOut, func(readCtx context.Context) (bool, error) {
+	err := f.cluster.follow(ctx, f.errOut, func(readCtx context.Context) (bool, error) {
 		objects, err := f.read(readCtx)
 		if err != nil {
 			return false, err
@@ -138,7 +138,7 @@ func (f *follower) printStateChange() {
 		}
 	}
 
-	fmt.Fprintln(f.ErrOut, state)
+	fmt.Fprintln(f.errOut, state)
 	f.printed = f.status
 }
 
@@ -151,16 +151,16 @@ func (f *follower) printFailureOfStep() {
 
 	line := collapseWhitespace(fmt.Sprintf("Replicated job %q had a failure: %s", failure.ReplicatedJob, trainjob.DescribeFailure(failure)))
 	if line != f.printedFailure {
-		fmt.Fprintln(f.ErrOut, line)
+		fmt.Fprintln(f.errOut, line)
 		f.printedFailure = line
 	}
 }
 
 // printResult prints the terminal state, and returns an error unless the TrainJob has completed.
 func (f *follower) printResult() error {
-	fmt.Fprintln(f.ErrOut, describeState(f.status))
+	fmt.Fprintln(f.errOut, describeState(f.status))
 	if f.status.TrainingFinished {
-		f.stderr.printf("Training has finished, but a later step has not. To see how to fetch the model, run:\n"+
+		f.errOut.printf("Training has finished, but a later step has not. To see how to fetch the model, run:\n"+
 			"  kubectl trainjob status %s %s\n", f.job.Name, f.cluster.scope())
 	}
 	if trainjob.TerminalState(f.job) != trainer.TrainJobComplete {
@@ -216,7 +216,7 @@ func (f *follower) startStreams(ctx context.Context, objects *inspect.Objects) e
 			continue
 		}
 
-		ctx, stream := newLogStream(ctx, &logPrinter{out: f.stdout, prefix: f.prefixOf(container, indexes)})
+		ctx, stream := newLogStream(ctx, &logPrinter{out: f.out, prefix: f.prefixOf(container, indexes)})
 		f.streams[key] = stream
 		f.followed = append(f.followed, container)
 		f.running.Go(func() { f.stream(ctx, stream, key.pod, key.container) })
@@ -258,14 +258,14 @@ func (f *follower) stream(ctx context.Context, s *logStream, pod, container stri
 
 		err := panicAsError(func() error { return f.request(ctx, s, pod, container) })
 		switch {
-		case f.stdout.hasFailed() || apierrors.IsForbidden(err):
+		case f.out.Err() != nil || apierrors.IsForbidden(err):
 			f.abort(err)
 			return
 		case isLast && err == nil:
 			return
 		case isLogGone(err) && s.hasEnded():
 			if !s.printer.hasPrinted() {
-				fmt.Fprintf(f.ErrOut, "Warning: the log of pod %s is no longer available\n", pod)
+				fmt.Fprintf(f.errOut, "Warning: the log of pod %s is no longer available\n", pod)
 			}
 			return
 		case err == nil:
@@ -275,7 +275,7 @@ func (f *follower) stream(ctx context.Context, s *logStream, pod, container stri
 		}
 
 		if failures == maxLogFailures {
-			fmt.Fprintf(f.ErrOut, "Warning: cannot read the log of pod %s: %v\n", pod, err)
+			fmt.Fprintf(f.errOut, "Warning: cannot read the log of pod %s: %v\n", pod, err)
 		}
 		if failures >= maxLogFailures && isLast {
 			return

@@ -62,7 +62,7 @@ func (l *logOptions) printAttempt(ctx context.Context, c *cluster, name string) 
 	case selectsCause && hasCause:
 		return l.printSavedLog(causeLog)
 	case l.index < 0 && hasFirstPod:
-		fmt.Fprintf(l.ErrOut, "The cause of attempt %d has no saved log. This is the log of pod 0.\n", l.attempt)
+		fmt.Fprintf(l.errOut, "The cause of attempt %d has no saved log. This is the log of pod 0.\n", l.attempt)
 		return l.printSavedLog(firstPodLog)
 	case l.index > 0 && !selectsCause:
 		return fmt.Errorf("pod %d has no saved log for attempt %d: use --index=0, or omit --index for the pod that caused the failure",
@@ -135,7 +135,7 @@ func isInFirstPod(c podContainer) bool {
 
 func (l *logOptions) printSavedLogs(logs []deletedPodLog) error {
 	for _, log := range logs {
-		fmt.Fprintln(l.ErrOut, log.notice)
+		fmt.Fprintln(l.errOut, log.notice)
 		if err := l.printSavedLog(log.text); err != nil {
 			return err
 		}
@@ -154,12 +154,12 @@ func (l *logOptions) printCopyCommand(c *cluster, job *trainer.TrainJob) {
 		return
 	}
 	if settings.Workdir == nil {
-		fmt.Fprintln(l.ErrOut, "To keep the whole logs of deleted pods, pass --workdir CLAIM to your next run.")
+		fmt.Fprintln(l.errOut, "To keep the whole logs of deleted pods, pass --workdir CLAIM to your next run.")
 		return
 	}
 
 	// The copy has the same name, so the next run does not upload it.
-	fmt.Fprintf(l.ErrOut, "The whole logs are in %[1]s/%[2]s in the working directory. To fetch them, run:\n"+
+	fmt.Fprintf(l.errOut, "The whole logs are in %[1]s/%[2]s in the working directory. To fetch them, run:\n"+
 		"  kubectl trainjob cp %[3]s %[2]s:%[1]s .\n", launch.LogDir, job.Name, c.scope())
 }
 
@@ -181,7 +181,7 @@ func (l *logOptions) printSavedLog(log string) error {
 		lines = lines[max(int64(len(lines))-l.tail, 0):]
 	}
 
-	_, err := io.WriteString(l.Out, strings.Join(lines, ""))
+	_, err := io.WriteString(l.out, strings.Join(lines, ""))
 
 	return err
 }
@@ -189,21 +189,6 @@ func (l *logOptions) printSavedLog(log string) error {
 // printableLog returns an untrusted log without control characters, and with a final newline.
 func printableLog(log string) string {
 	return strings.TrimSuffix(redact.StripControl(log), "\n") + "\n"
-}
-
-// savedLog returns the saved log of an attempt's cause, or an error that explains why there is none.
-func (c *cluster) savedLog(ctx context.Context, job *trainer.TrainJob, attempt int32) (string, error) {
-	saved, err := c.savedLogs(ctx, job)
-	if err != nil {
-		return "", err
-	}
-
-	log, found := saved[savedlogs.Cause][attempt]
-	if !found {
-		return "", missingLogError(job, attempt, saved, savedlogs.Cause)
-	}
-
-	return printableLog(log), nil
 }
 
 // savedLogs returns all saved logs of a TrainJob.

@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 	kubefake "k8s.io/client-go/kubernetes/fake"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -21,24 +20,8 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// jobWithAttempts returns a TrainJob that has failed in its third attempt.
-func jobWithAttempts() *trainer.TrainJob {
-	job := builders.TrainJob("a", builders.Condition(string(trainer.TrainJobFailed), trainer.ReasonBackoffLimitExceeded, builders.Epoch))
-	ended := metav1.NewTime(builders.Time(-30))
-	job.Status.Restarts = 2
-	job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(1))}
-	job.Status.LastFailure = &trainer.Failure{Attempt: 3, Reason: trainer.FailureError, Pod: "p", Container: "node", Index: new(int32(1))}
-	job.Status.Attempts = []trainer.AttemptRecord{
-		{Attempt: 1, ReadyTime: new(metav1.NewTime(builders.Time(-75))), EndTime: ended, Counted: true, Message: "KeyError: 1"},
-		{Attempt: 2, EndTime: ended, Category: trainer.CategoryDisruption, Message: "Pod 1 was evicted"},
-		{Attempt: 3, EndTime: ended, Counted: true, Index: new(int32(1)), Message: "KeyError: 3"},
-	}
-
-	return job
-}
-
 func TestSavedLogs(t *testing.T) {
-	job := jobWithAttempts()
+	job := builders.TrainJobWithAttempts()
 	job.Spec.Trainer = &trainer.Trainer{Command: launch.Settings{Workdir: &launch.Workdir{Claim: "results", Dir: "a"}}.Wrapper()}
 	c := &cluster{
 		namespace: job.Namespace,
@@ -69,11 +52,9 @@ func TestSavedLogs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var out strings.Builder
 			l := &logOptions{
-				options:    &options{IOStreams: genericiooptions.IOStreams{Out: &out, ErrOut: &out}},
-				index:      tc.index,
-				tail:       -1,
-				attempt:    tc.attempt,
-				hasAttempt: func() bool { return tc.attempt != 0 },
+				logSelection: logSelection{out: newWriter(&out), errOut: newWriter(&out), index: tc.index, tail: -1},
+				attempt:      tc.attempt,
+				hasAttempt:   func() bool { return tc.attempt != 0 },
 			}
 			if err := l.run(t.Context(), c, job.Name); err != nil {
 				out.WriteString(err.Error())
@@ -127,7 +108,7 @@ func TestLiveAndSavedLogs(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			job := jobWithAttempts()
+			job := builders.TrainJobWithAttempts()
 			job.Status.LastFailure = tc.cause
 			saved := savedlogs.Encode(job, savedlogs.Saved{
 				savedlogs.Cause:    {2: "loss 0.2", 3: "KeyError"},
@@ -140,8 +121,7 @@ func TestLiveAndSavedLogs(t *testing.T) {
 			}
 
 			var out strings.Builder
-			l := &logOptions{options: &options{IOStreams: genericiooptions.IOStreams{Out: &out, ErrOut: &out}}, index: -1, tail: -1}
-			l.stdout = &writer{out: &out}
+			l := &logOptions{logSelection: logSelection{out: newWriter(&out), errOut: newWriter(&out), index: -1, tail: -1}}
 			if err := l.printOnce(t.Context(), c, job.Name); err != nil || out.String() != tc.want {
 				t.Errorf("got error %v and output %q, want %q", err, &out, tc.want)
 			}
@@ -150,7 +130,7 @@ func TestLiveAndSavedLogs(t *testing.T) {
 }
 
 func TestLogAfterDeadline(t *testing.T) {
-	job := jobWithAttempts()
+	job := builders.TrainJobWithAttempts()
 	job.Status.LastFailure.Attempt = 1
 	job.Status.Attempts[2] = trainer.AttemptRecord{Attempt: 3, Category: trainer.CategoryError, Reason: trainer.ReasonDeadlineExceeded}
 	c := &cluster{
@@ -164,7 +144,7 @@ func TestLogAfterDeadline(t *testing.T) {
 
 	for _, index := range []int{-1, 0} {
 		var out strings.Builder
-		l := &logOptions{options: &options{IOStreams: genericiooptions.IOStreams{Out: &out, ErrOut: &out}}, index: index, tail: -1}
+		l := &logOptions{logSelection: logSelection{out: newWriter(&out), errOut: newWriter(&out), index: index, tail: -1}}
 		if err := l.printOnce(t.Context(), c, job.Name); err != nil || !strings.HasSuffix(out.String(), "attempt 3.\nstep 41\n") {
 			t.Errorf("index %d: got error %v and output %q, want the log of attempt 3", index, err, &out)
 		}
@@ -187,7 +167,7 @@ To see the log of attempt 3, run:
 		"kubectl logs p -n default -c node\n":              {1},
 	} {
 		var out strings.Builder
-		status := inspect.NewStatus(&inspect.Objects{Job: jobWithAttempts(), Pods: pods, SavedLogs: saved}, builders.Epoch)
+		status := inspect.NewStatus(&inspect.Objects{Job: builders.TrainJobWithAttempts(), Pods: pods, SavedLogs: saved}, builders.Epoch)
 		if err := printStatus(&out, status, "-n default", builders.Epoch); err != nil || !strings.Contains(out.String(), table+command) {
 			t.Errorf("got error %v and output:\n%s\nwant it to contain:%s", err, &out, table+command)
 		}

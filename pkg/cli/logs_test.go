@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -32,7 +31,7 @@ func TestLogPrinter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out strings.Builder
-			printer := &logPrinter{out: &writer{out: &out}, prefix: "> "}
+			printer := &logPrinter{out: newWriter(&out), prefix: "> "}
 			if err := printer.print(strings.NewReader(tc.log)); err != nil || out.String() != tc.want {
 				t.Errorf("got %q and error %v, want %q", &out, err, tc.want)
 			}
@@ -47,7 +46,7 @@ func TestLogPrinterResumes(t *testing.T) {
 
 	for cut := range len(log) + 1 {
 		var out strings.Builder
-		printer := &logPrinter{out: &writer{out: &out}}
+		printer := &logPrinter{out: newWriter(&out)}
 		if err := printer.print(io.MultiReader(strings.NewReader(log[:cut]), iotest.ErrReader(io.ErrUnexpectedEOF))); err == nil {
 			t.Fatal("got no error for a dropped connection")
 		}
@@ -59,9 +58,12 @@ func TestLogPrinterResumes(t *testing.T) {
 }
 
 func TestProgressBarOnTerminal(t *testing.T) {
+	const clearLine, disableWrap, enableWrap = "\x1b[K", "\x1b[?7l", "\x1b[?7h"
+
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		printer := &logPrinter{out: &writer{out: &out, showsProgress: &atomic.Bool{}}}
+		terminal, _ := newWriters(&out, io.Discard, func(any) bool { return true })
+		printer := &logPrinter{out: terminal}
 		response, container := io.Pipe()
 		defer container.Close()
 		go printer.print(response)
@@ -87,9 +89,9 @@ func TestLogStreamOfLostPodIsClosed(t *testing.T) {
 		lostCtx, lost := newLogStream(t.Context(), nil)
 		currentCtx, current := newLogStream(t.Context(), nil)
 		f := &follower{
-			logOptions: &logOptions{container: "node"},
-			job:        builders.TrainJob("a"),
-			streams:    map[streamKey]*logStream{{pod: "lost"}: lost, {pod: "current"}: current},
+			logSelection: &logSelection{container: "node"},
+			job:          builders.TrainJob("a"),
+			streams:      map[streamKey]*logStream{{pod: "lost"}: lost, {pod: "current"}: current},
 		}
 
 		start := time.Now()
@@ -120,13 +122,12 @@ func TestFollowedLogThatNeverEnds(t *testing.T) {
 	defer server.Close()
 
 	var out strings.Builder
-	logs := &logOptions{options: &options{}, follow: true, tail: -1}
-	logs.stdout = &writer{out: &out}
+	logs := &logSelection{out: newWriter(&out), follow: true, tail: -1}
 	f := logs.newFollower(&cluster{core: kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL}), namespace: "ns"}, "a")
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	ctx, stream := newLogStream(ctx, &logPrinter{out: logs.stdout})
+	ctx, stream := newLogStream(ctx, &logPrinter{out: logs.out})
 	stream.end()
 	stream.markExited()
 	f.stream(ctx, stream, "pod", "node")

@@ -28,10 +28,9 @@ import (
 var strictDecoder = jsonserializer.NewSerializerWithOptions(jsonserializer.DefaultMetaFactory, scheme.Scheme, scheme.Scheme,
 	jsonserializer.SerializerOptions{Yaml: true, Strict: true})
 
-// readDocuments calls add for each YAML document in a file, or in standard input if name is "-".
+// readDocuments calls add for each YAML document in a file, or in the standard input, in, if name is "-".
 // It continues after an invalid document and returns all errors.
-func (o *options) readDocuments(name string, add func(source string, document []byte) error) error {
-	in := o.In
+func readDocuments(in io.Reader, name string, add func(source string, document []byte) error) error {
 	if name == "-" {
 		name = "standard input"
 	} else {
@@ -212,9 +211,9 @@ func (m *manifests) runtime(id objectID) (*runtimesnapshot.Runtime, error) {
 }
 
 // readTemplate reads the TrainJob of --filename. Unlike in other commands, it needs neither a name nor a runtime.
-func (o *options) readTemplate(file string, job *trainer.TrainJob) error {
+func readTemplate(in io.Reader, file string, job *trainer.TrainJob) error {
 	var count int
-	err := o.readDocuments(file, func(_ string, document []byte) error {
+	err := readDocuments(in, file, func(_ string, document []byte) error {
 		var typeMeta *metav1.TypeMeta
 		if err := yaml.Unmarshal(document, &typeMeta); err != nil || typeMeta == nil {
 			return err

@@ -20,7 +20,7 @@ func (c *cluster) getJobAndPods(ctx context.Context, name string) (*inspect.Obje
 		return nil, err
 	}
 
-	pods, err := c.listPods(ctx, name)
+	pods, err := c.listPods(ctx, listOptionsForJobSet(name))
 	if err != nil {
 		return nil, err
 	}

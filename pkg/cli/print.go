@@ -18,7 +18,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/cli-runtime/pkg/printers"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -90,6 +89,11 @@ func (p *printer) printView(data any, text func(io.Writer) error, names ...strin
 	return p.printData(p.out, data)
 }
 
+// printObject prints a Kubernetes object in the selected format.
+func (p *printer) printObject(out io.Writer, object runtime.Object) error {
+	return p.delegate.PrintObj(object, out)
+}
+
 // printData prints data in the selected format, which must be a structured one.
 func (p *printer) printData(out io.Writer, data any) error {
 	raw, err := json.Marshal(data)
@@ -150,14 +154,17 @@ const (
 	enableWrap  = "\x1b[?7h"
 )
 
-// newWriters returns the writers for standard output and standard error.
-func newWriters(streams genericiooptions.IOStreams) (stdout, stderr *writer) {
-	stdout = &writer{out: streams.Out}
-	stderr = &writer{out: streams.ErrOut}
+// newWriter returns a Writer that prints each update of a progress bar on a line of its own.
+func newWriter(out io.Writer) *writer { return &writer{out: out} }
+
+// newWriters returns the writers for standard output and standard error. They redraw progress bars if isTerminal is true for them.
+func newWriters(out, errOut io.Writer, isTerminal func(any) bool) (stdout, stderr *writer) {
+	stdout = newWriter(out)
+	stderr = newWriter(errOut)
 
 	showsProgress := &atomic.Bool{}
 	for _, w := range []*writer{stdout, stderr} {
-		if printers.IsTerminal(w.out) {
+		if isTerminal(w.out) {
 			w.showsProgress = showsProgress
 		}
 	}
@@ -197,7 +204,11 @@ func (w *writer) writeRaw(text string) error {
 	return w.err
 }
 
-func (w *writer) hasFailed() bool { return w.writeRaw("") != nil }
+// Err returns the first error of a write, or nil.
+func (w *writer) Err() error { return w.writeRaw("") }
+
+// unfiltered returns the underlying writer, which does not strip control characters.
+func (w *writer) unfiltered() io.Writer { return w.out }
 
 func (w *writer) printf(format string, args ...any) { fmt.Fprintf(w, format, args...) }
 

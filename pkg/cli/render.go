@@ -120,7 +120,7 @@ func (o *options) renderFiles(ctx context.Context, files []string, p *printer) e
 	m := &manifests{namespace: namespace, runtimes: map[objectID]*runtimesnapshot.Runtime{}, sources: map[objectID]string{}}
 	var errs []error
 	for _, file := range files {
-		errs = append(errs, o.readDocuments(file, m.add))
+		errs = append(errs, readDocuments(o.In, file, m.add))
 	}
 
 	if err := errors.Join(errs...); err != nil {
@@ -196,7 +196,7 @@ func printRendered(out io.Writer, job *trainer.TrainJob, snapshot *runtimesnapsh
 		return err
 	case "name":
 		for _, object := range objects.All() {
-			if err := p.delegate.PrintObj(object.(runtime.Object), out); err != nil {
+			if err := p.printObject(out, object.(runtime.Object)); err != nil {
 				return err
 			}
 		}

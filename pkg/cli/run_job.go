@@ -105,7 +105,7 @@ func (o *runOptions) newPlan(ctx context.Context, c *cluster, job *trainer.Train
 func (o *runOptions) newJob(c *cluster) (*trainer.TrainJob, error) {
 	job := &trainer.TrainJob{}
 	if o.file != "" {
-		if err := o.readTemplate(o.file, job); err != nil {
+		if err := readTemplate(o.In, o.file, job); err != nil {
 			return nil, err
 		}
 	}

@@ -169,7 +169,7 @@ func isRepetition(s *inspect.Status, e inspect.Event) bool {
 
 // printStatus prints the status as text. scope holds the flags that select the namespace and the cluster in suggested commands.
 func printStatus(out io.Writer, s *inspect.Status, scope string, now time.Time) error {
-	w := &writer{out: out}
+	w := newWriter(out)
 	printFields(w, s, now)
 
 	if err := printAttempts(w, withoutStatedCause(s), now); err != nil {
@@ -192,7 +192,7 @@ func printStatus(out io.Writer, s *inspect.Status, scope string, now time.Time) 
 
 	printEvents(w, slices.DeleteFunc(slices.Clone(s.Events), func(e inspect.Event) bool { return isRepetition(s, e) }), now)
 	printReadErrors(w, s.ReadErrors)
-	return w.err
+	return w.Err()
 }
 
 // maxPods is the maximum number of pods to print.

@@ -129,7 +129,7 @@ func TestCauseIsStatedOnce(t *testing.T) {
 		"without a backoff limit": {state: trainer.TrainJobRunning, want: "Failure:   " + cause},
 	} {
 		t.Run(name, func(t *testing.T) {
-			job := jobWithAttempts()
+			job := builders.TrainJobWithAttempts()
 			job.Status.State = tc.state
 			job.Status.Message = tc.message
 			job.Status.LastFailure.ExitCode = new(int32(1))

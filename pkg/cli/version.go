@@ -30,12 +30,12 @@ The command looks for the controller's Deployment in all namespaces, unless you 
 
 			view := map[string]any{"clientVersion": version.Get(), "controllerImages": images}
 			return p.printView(view, func(out io.Writer) error {
-				w := &writer{out: out}
+				w := newWriter(out)
 				w.printf("Client Version: %s\n", version.Get().GitVersion)
 				for _, image := range images {
 					w.printf("Controller Image: %s\n", collapseWhitespace(image))
 				}
-				return w.err
+				return w.Err()
 			})
 		},
 	}

@@ -86,7 +86,7 @@ func (c *cluster) skipWorkdirCheck(workdir *launch.Workdir, err error) error {
 
 // listJobsInWorkdir returns the TrainJobs that can still start pods in a directory.
 func (c *cluster) listJobsInWorkdir(ctx context.Context, workdir *launch.Workdir) ([]trainer.TrainJob, error) {
-	jobs, err := list[trainer.TrainJob](ctx, c, "trainjobs", c.trainer.TrainJobs(c.namespace), metav1.ListOptions{})
+	jobs, err := c.listJobs(ctx)
 
 	return slices.DeleteFunc(jobs, func(job trainer.TrainJob) bool {
 		settings, _ := getSettings(&job)
@@ -132,7 +132,7 @@ func (c *cluster) listStoppingPods(ctx context.Context, workdir *launch.Workdir,
 	}
 
 	unfinished := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey, FieldSelector: "status.phase!=Succeeded,status.phase!=Failed"}
-	pods, err := list[corev1.Pod](ctx, c, "pods", c.core.CoreV1().Pods(c.namespace), unfinished)
+	pods, err := c.listPods(ctx, unfinished)
 
 	return slices.DeleteFunc(pods, func(pod corev1.Pod) bool {
 		node := ptr.Deref(framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode), corev1.Container{})
