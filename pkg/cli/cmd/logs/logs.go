@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// logOptions holds the flags of the logs command.
+type logOptions struct {
+	logSelection
+	attempt int32
+	// hasAttempt reports whether --attempt is set.
+	hasAttempt func() bool
+}
+
+func newLogsCommand(o *options) *cobra.Command {
+	l := &logOptions{logSelection: logSelection{out: o.stdout, errOut: o.stderr}}
+	cmd := o.setupJobCommand(&cobra.Command{
+		Use:   "logs NAME",
+		Short: "Print the logs of a TrainJob's pods",
+		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the pod's index.
+Control characters, including colors, are removed.
+
+By default, it includes the training pods of the current attempt, and a step that is failing, such as
+an upload. If a failure has deleted pod 0, it prints the saved end of that pod's log.
+
+With --follow, the command continues through queueing, restarts and dropped connections, and prints each
+change of state to standard error. It exits when the TrainJob finishes, with code 0 only if it has completed.`,
+		Example: `  # Print the logs of all pods
+  kubectl trainjob logs bert
+
+  # Stream the logs of pod 0, starting with the last 20 lines
+  kubectl trainjob logs bert --index=0 --tail=20 -f
+
+  # Print the saved log of the failed second attempt
+  kubectl trainjob logs bert --attempt=2
+
+  # Print the last lines of pod 0 in that attempt
+  kubectl trainjob logs bert --attempt=2 --index=0
+
+  # Include the dataset and model initializers
+  kubectl trainjob logs bert --all-pods`,
+	}, l.run)
+
+	flags := cmd.Flags()
+	flags.StringVarP(&l.container, "container", "c", "",
+		"Print the logs of this container. Defaults to each pod's main container, and any that has failed or delays it.")
+	flags.IntVar(&l.index, "index", -1, "Only print the logs of the pod with this index. Defaults to all pods.")
+	flags.BoolVar(&l.all, "all-pods", false, "If true, include the pods of all replicated jobs, such as initializers.")
+	flags.BoolVarP(&l.follow, "follow", "f", false, "If true, stream the logs until the TrainJob finishes, and exit with its result.")
+	flags.BoolVarP(&l.previous, "previous", "p", false, "If true, print the logs of the previous instance of each container.")
+	flags.Int64Var(&l.tail, "tail", -1, "Number of recent lines to print per container. Defaults to all lines.")
+	flags.DurationVar(&l.since, "since", 0, "Only print logs newer than a relative duration like 5s, 2m, or 3h. Defaults to all logs.")
+	l.addAttemptFlag(cmd)
+
+	return cmd
+}
+
+func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
+	if l.hasAttempt() {
+		return l.printAttempt(ctx, c, name)
+	}
+	if !l.follow {
+		return l.printOnce(ctx, c, name)
+	}
+
+	if l.previous {
+		return errors.New("--previous cannot be used with --follow: remove one of them")
+	}
+
+	f := l.newFollower(c, name)
+	if err := f.wait(ctx); err != nil {
+		return err
+	}
+
+	saved := l.findLogsOfDeletedPods(ctx, c, f.job, f.followed)
+	if err := l.printSavedLogs(saved); err != nil {
+		return err
+	}
+	if len(saved) > 0 || len(f.followed) == 0 {
+		l.printCopyCommand(c, f.job)
+	}
+	if len(saved)+len(f.followed) == 0 {
+		fmt.Fprintln(l.errOut, "Warning:", l.newNoLogsError(c, f.job, nil))
+	}
+
+	return f.printResult()
+}
+
+// printOnce prints the saved and the live logs as they are now.
+func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) error {
+	objects, err := c.getJobAndPods(ctx, name)
+	if err != nil {
+		return err
+	}
+
+	indexes := inspect.GetIndexes(objects)
+	pods := l.selectPods(objects, indexes)
+	started := l.selectContainers(objects.Job, pods)
+
+	// The pod that has failed usually remains, so that its error comes last.
+	saved := l.findLogsOfDeletedPods(ctx, c, objects.Job, started)
+	if err := l.printSavedLogs(saved); err != nil {
+		return err
+	}
+
+	complete, err := l.print(ctx, c, started, indexes)
+	if err != nil {
+		return err
+	}
+
+	if len(saved) > 0 || len(started) == 0 {
+		l.printCopyCommand(c, objects.Job)
+	}
+	if len(saved)+len(started) == 0 {
+		return l.newNoLogsError(c, objects.Job, pods)
+	}
+	if !complete {
+		return errAlreadyReported
+	}
+
+	return nil
+}
+
+// newNoLogsError returns an error that describes why no logs are available.
+func (l *logOptions) newNoLogsError(c *cluster, job *trainer.TrainJob, pods []*corev1.Pod) error {
+	if err := l.validateContainer(pods); err != nil {
+		return err
+	}
+
+	status := fmt.Sprintf(`"kubectl trainjob status %s %s"`, job.Name, c.scope())
+	switch {
+	case !trainjob.IsManaged(job):
+		return fmt.Errorf("%s is managed by MultiKueue: read its logs in the worker cluster while it runs", jobID(job))
+	case len(pods) == 0 && l.index >= 0:
+		return fmt.Errorf("%s has no pod with index %d: run %s to list its pods", jobID(job), l.index, status)
+	case len(pods) == 0 && trainjob.IsFinished(job):
+		return fmt.Errorf("%s has finished and has no pods: run %s for details", jobID(job), status)
+	}
+	return fmt.Errorf("%s has no started containers: run %s for details", jobID(job), status)
+}

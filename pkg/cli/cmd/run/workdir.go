@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/rand"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/launch"
+)
+
+// generateDirName returns a new directory each time. A deleted TrainJob of the same name may have left its results on the claim.
+func generateDirName(job *trainer.TrainJob) string { return job.Name + "-" + rand.String(5) }
+
+// renewWrapper makes the copy of a TrainJob unpack its code again, in a new directory unless the user has named one. It returns
+// that directory, or nil if the TrainJob has none.
+func renewWrapper(job *trainer.TrainJob) *launch.Workdir {
+	settings, found := getSettings(job)
+	if !found {
+		return nil
+	}
+
+	settings.Name = job.Name
+	if settings.Workdir != nil && !settings.Workdir.Named {
+		settings.Workdir.Dir = generateDirName(job)
+	}
+
+	job.Spec.Trainer.Command = settings.Wrapper()
+
+	return settings.Workdir
+}
+
+// checkWorkdir verifies that all training pods can write to the claim of --workdir, unless the user cannot read the claim.
+func (c *cluster) checkWorkdir(ctx context.Context, p *plan) error {
+	if p.workdir == nil {
+		return nil
+	}
+
+	claim, err := c.core.CoreV1().PersistentVolumeClaims(c.namespace).Get(ctx, p.workdir.Claim, metav1.GetOptions{})
+	if err != nil {
+		return ignoreForbidden(err)
+	}
+
+	pods := p.objects.Nodes
+	if p.objects.Elastic != nil {
+		pods = p.objects.Elastic.MaxNodes
+	}
+
+	modes := claim.Spec.AccessModes
+	if len(claim.Status.AccessModes) > 0 {
+		modes = claim.Status.AccessModes // The volume can have more modes than the claim requests.
+	}
+
+	isWritable := slices.ContainsFunc(modes, func(mode corev1.PersistentVolumeAccessMode) bool { return mode != corev1.ReadOnlyMany })
+	switch {
+	case ptr.Deref(claim.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock:
+		return fmt.Errorf("invalid --workdir: claim %q is a block device: use a claim with volumeMode Filesystem", claim.Name)
+	case !isWritable:
+		return fmt.Errorf("invalid --workdir: claim %q has access modes %v: use a writable claim", claim.Name, modes)
+	case pods > 1 && !slices.Contains(modes, corev1.ReadWriteMany):
+		return fmt.Errorf("invalid --workdir: claim %q has access modes %v, so %d pods on different nodes cannot share it: "+
+			"use a ReadWriteMany claim, or one pod", claim.Name, modes, pods)
+	}
+
+	return nil
+}

@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+)
+
+// controlRegexp matches ANSI control sequences, and control characters other than newline and tab.
+var controlRegexp = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|[^\P{Cc}\n\t]`)
+
+// writer strips control characters, because much of the output is untrusted text from other users and their pods. It
+// records the first error, so that callers do not need to check each write. It is safe for concurrent use.
+type writer struct {
+	mu  sync.Mutex
+	out io.Writer
+	err error
+	// showsProgress is true while the cursor is on a line of printProgress. It is nil unless out is a terminal, and shared
+	// between the writers of a terminal.
+	showsProgress *atomic.Bool
+}
+
+// Escape sequences for a line that is redrawn.
+const (
+	clearLine   = "\x1b[K"
+	disableWrap = "\x1b[?7l"
+	enableWrap  = "\x1b[?7h"
+)
+
+// newWriter returns a Writer that prints each update of a progress bar on a line of its own.
+func newWriter(out io.Writer) *writer { return &writer{out: out} }
+
+// newWriters returns the writers for standard output and standard error. They redraw progress bars if isTerminal is true for them.
+func newWriters(out, errOut io.Writer, isTerminal func(any) bool) (stdout, stderr *writer) {
+	stdout = newWriter(out)
+	stderr = newWriter(errOut)
+
+	showsProgress := &atomic.Bool{}
+	for _, w := range []*writer{stdout, stderr} {
+		if isTerminal(w.out) {
+			w.showsProgress = showsProgress
+		}
+	}
+
+	return stdout, stderr
+}
+
+func (w *writer) Write(p []byte) (int, error) {
+	text := stripControlCharacters(string(p))
+	if w.showsProgress != nil && w.showsProgress.Swap(false) {
+		text = clearLine + text
+	}
+
+	return len(p), w.writeRaw(text)
+}
+
+// printProgress prints a line. On a terminal, the next output replaces it.
+func (w *writer) printProgress(line string) error {
+	line = stripControlCharacters(line)
+	if w.showsProgress == nil {
+		return w.writeRaw(line + "\n")
+	}
+
+	defer w.showsProgress.Store(true)
+
+	return w.writeRaw(clearLine + disableWrap + line + enableWrap + "\r")
+}
+
+func (w *writer) writeRaw(text string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if w.err == nil && text != "" {
+		_, w.err = io.WriteString(w.out, text)
+	}
+
+	return w.err
+}
+
+// Err returns the first error of a write, or nil.
+func (w *writer) Err() error { return w.writeRaw("") }
+
+// unfiltered returns the underlying writer, which does not strip control characters.
+func (w *writer) unfiltered() io.Writer { return w.out }
+
+func (w *writer) printf(format string, args ...any) { fmt.Fprintf(w, format, args...) }
+
+// stripControlCharacters removes control characters. Unlike redact.StripControl, it preserves formatting characters such as the
+// zero-width joiner, which YAML does not escape, so that printed manifests are not altered.
+func stripControlCharacters(text string) string {
+	return controlRegexp.ReplaceAllLiteralString(strings.ToValidUTF8(text, "\ufffd"), "")
+}
