@@ -1,4 +1,4 @@
-// Package cli implements the kubectl plugin for TrainJobs.
+// Package cli is the root command of the kubectl plugin for TrainJobs. Each subcommand has a package in cmd.
 //
 // The plugin runs with the user's permissions and reports any resources that it cannot read. It fetches and
 // prints objects, and uses package inspect to interpret them. Only the run, suspend, resume and rerun

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/cli/stacks"
+	"github.com/trainjob/controller/pkg/cli/samples"
 	"github.com/trainjob/controller/test/util/harness"
 	"github.com/trainjob/controller/test/util/plugin"
 )
@@ -47,7 +47,7 @@ func (p *project) run(args ...string) *plugin.Command {
 }
 
 // stacks returns the report of the stacks command, and the ranks of its groups, as in "[1] [0 2 3]".
-func (p *project) stacks(flags ...string) (report stacks.Report, groups string) {
+func (p *project) stacks(flags ...string) (report samples.Report, groups string) {
 	p.t.Helper()
 
 	command := p.user.Start(p.t, slices.Concat([]string{"stacks", p.job, "-o", "json"}, flags)...).ExpectExit(0)

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/cli/convert"
+	"github.com/trainjob/controller/pkg/cli/pytorchjob"
 	"github.com/trainjob/controller/test/e2e/testbed"
 )
 
@@ -85,7 +85,7 @@ func (tr *training) submitPyTorchJob(spec string, pod corev1.PodSpec) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	result, err := convert.PyTorchJob(data, convert.Options{})
+	result, err := pytorchjob.PyTorchJob(data, pytorchjob.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"errors"
@@ -8,22 +8,25 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
+
+	"github.com/trainjob/controller/pkg/cli/output"
 )
 
-func ignoreForbidden(err error) error {
+// IgnoreForbidden returns nil if the user lacks a permission, and err otherwise.
+func IgnoreForbidden(err error) error {
 	if apierrors.IsForbidden(err) {
 		return nil
 	}
 	return err
 }
 
-// describeError returns the error message, with a prefix added for permission errors.
-func describeError(err error) string {
-	return textIf(apierrors.IsForbidden(err), "permission denied: ") + err.Error()
+// DescribeError returns the error message, with a prefix added for permission errors.
+func DescribeError(err error) string {
+	return output.TextIf(apierrors.IsForbidden(err), "permission denied: ") + err.Error()
 }
 
-// isOutage reports whether a request failed because of the connection or of a temporary problem of the API server.
-func isOutage(err error) bool {
+// IsOutage reports whether a request failed because of the connection or of a temporary problem of the API server.
+func IsOutage(err error) bool {
 	if _, ok := errors.AsType[net.Error](err); ok || errors.Is(err, io.ErrUnexpectedEOF) || utilnet.IsHTTP2ConnectionLost(err) {
 		return true
 	}

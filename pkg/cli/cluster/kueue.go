@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"context"
@@ -15,12 +15,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// labelKueueJobUID is the label of a Workload that has the UID of its TrainJob.
-const labelKueueJobUID = "kueue.x-k8s.io/job-uid"
+// LabelKueueJobUID is the label of a Workload that has the UID of its TrainJob.
+const LabelKueueJobUID = "kueue.x-k8s.io/job-uid"
 
 // workload is the part of a Kueue Workload that explains its admission.
 type workload struct {
@@ -38,18 +39,18 @@ type workload struct {
 	} `json:"status"`
 }
 
-// hasKueuePatch reports whether Kueue has seen a TrainJob. Kueue patches every new TrainJob, even one that it does not manage.
-func hasKueuePatch(job *trainer.TrainJob) bool {
+// HasKueuePatch reports whether Kueue has seen a TrainJob. Kueue patches every new TrainJob, even one that it does not manage.
+func HasKueuePatch(job *trainer.TrainJob) bool {
 	return slices.ContainsFunc(job.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool { return p.Manager == trainer.ManagerKueue })
 }
 
-// readWorkload sets o.Queue from the TrainJob's Kueue Workload. If it finds none, o.Queue has only the name of the queue, or is nil.
-func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err error) {
+// ReadWorkload sets o.Queue from the TrainJob's Kueue Workload. If it finds none, o.Queue has only the name of the queue, or is nil.
+func (c *Client) ReadWorkload(ctx context.Context, o *inspect.Objects) (err error) {
 	name := o.Job.Labels[trainer.LabelKueueQueueName]
 	switch {
 	case name != "":
 		o.Queue = &inspect.Queue{Name: name}
-	case trainjob.IsSuspended(o.Job) && hasKueuePatch(o.Job):
+	case trainjob.IsSuspended(o.Job) && HasKueuePatch(o.Job):
 		// With manageJobsWithoutQueueName, Kueue suspends a TrainJob until it has a queue.
 	default:
 		return nil
@@ -58,8 +59,8 @@ func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err err
 	var workloads []unstructured.Unstructured
 	for _, version := range []string{"v1beta2", "v1beta1"} {
 		resource := schema.GroupVersionResource{Group: "kueue.x-k8s.io", Version: version, Resource: "workloads"}
-		workloads, err = list[unstructured.Unstructured](ctx, c, resource.String(), c.dynamic.Resource(resource).Namespace(c.namespace),
-			metav1.ListOptions{LabelSelector: labelKueueJobUID + "=" + string(o.Job.UID)})
+		workloads, err = list[unstructured.Unstructured](ctx, c, resource.String(), c.Dynamic.Resource(resource).Namespace(c.Namespace),
+			metav1.ListOptions{LabelSelector: LabelKueueJobUID + "=" + string(o.Job.UID)})
 		if !apierrors.IsNotFound(err) {
 			break
 		}
@@ -81,7 +82,7 @@ func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err err
 	switch {
 	case name == "": // Kueue reports only that a LocalQueue without a name does not exist.
 		o.Queue.Message = fmt.Sprintf("Kueue requires a queue. To select one, run: kubectl label trainjob %s %s %s=QUEUE",
-			o.Job.Name, c.scope(), trainer.LabelKueueQueueName)
+			o.Job.Name, c.Scope(), trainer.LabelKueueQueueName)
 	case !o.Queue.Admitted:
 		o.Queue.Message = w.describeWait()
 	}
@@ -110,7 +111,7 @@ func (w *workload) describeWait() string {
 	var checks []string
 	for _, check := range w.Status.AdmissionChecks {
 		if check.State != "Ready" {
-			checks = append(checks, fmt.Sprintf("admission check %s is %s", check.Name, check.State)+textIf(check.Message != "", ": "+check.Message))
+			checks = append(checks, fmt.Sprintf("admission check %s is %s", check.Name, check.State)+output.TextIf(check.Message != "", ": "+check.Message))
 		}
 	}
 

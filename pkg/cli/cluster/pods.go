@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"slices"
@@ -9,12 +9,13 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// isTrainingPod reports whether a pod has the training container.
-func isTrainingPod(pod *corev1.Pod) bool {
+// IsTrainingPod reports whether a pod has the training container.
+func IsTrainingPod(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == trainer.ContainerNode })
 }
 
-func getContainerStatus(pod *corev1.Pod, container string) corev1.ContainerStatus {
+// GetContainerStatus returns the status of a container or an init container, or the zero value.
+func GetContainerStatus(pod *corev1.Pod, container string) corev1.ContainerStatus {
 	for _, status := range podinfo.ContainerStatuses(pod) {
 		if status.Name == container {
 			return status

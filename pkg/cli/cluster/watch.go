@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"cmp"
@@ -45,10 +45,10 @@ type watchCache struct {
 	err error
 }
 
-// follow calls step about once per second, and whenever a watched object changes. It stops when step returns true or an
-// error, or when ctx is canceled. While follow is running, get and list requests are served from watch caches. On a
+// Follow calls step about once per second, and whenever a watched object changes. It stops when step returns true or an
+// error, or when ctx is canceled. While Follow is running, get and list requests are served from watch caches. On a
 // connection error, it prints a warning and retries.
-func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(context.Context) (done bool, err error)) error {
+func (c *Client) Follow(ctx context.Context, warnings io.Writer, step func(context.Context) (done bool, err error)) error {
 	ctx, stopWatches := context.WithCancel(ctx)
 	defer stopWatches()
 
@@ -58,7 +58,7 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 	var warned bool
 	for first := true; ; first = false {
 		done, err := step(ctx)
-		outage := isOutage(err)
+		outage := IsOutage(err)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -83,7 +83,7 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 
 // list returns the selected objects, sorted by name. resource is the cache key, so it must uniquely identify the client.
 func list[T any, L runtime.Object](
-	ctx context.Context, c *cluster, resource string, client listWatcher[L], opts metav1.ListOptions,
+	ctx context.Context, c *Client, resource string, client listWatcher[L], opts metav1.ListOptions,
 ) ([]T, error) {
 	s := &watchCache{}
 	if c.changed != nil {
@@ -176,7 +176,7 @@ func (s *watchCache) apply(changes watch.Interface, byName bool, changed chan<- 
 }
 
 // get is like list but returns a single object. The object is nil on error.
-func get[T any, L runtime.Object](ctx context.Context, c *cluster, resource string, client getter[T, L], name string) (*T, error) {
+func get[T any, L runtime.Object](ctx context.Context, c *Client, resource string, client getter[T, L], name string) (*T, error) {
 	if c.changed == nil {
 		object, err := client.Get(ctx, name, metav1.GetOptions{})
 		if err != nil {

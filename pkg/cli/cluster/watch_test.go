@@ -1,4 +1,4 @@
-package cli
+package cluster
 
 import (
 	"fmt"
@@ -22,7 +22,7 @@ func TestListOrder(t *testing.T) {
 	}
 
 	client := kubefake.NewSimpleClientset(created).CoreV1().Pods("team")
-	pods, err := list[corev1.Pod](t.Context(), &cluster{}, "pods", client, metav1.ListOptions{})
+	pods, err := list[corev1.Pod](t.Context(), &Client{}, "pods", client, metav1.ListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package cli
+package cmdutil
 
 import (
 	"context"
@@ -9,55 +9,59 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/cluster"
+	"github.com/trainjob/controller/pkg/cli/output"
 )
 
-const fieldManager = "kubectl-trainjob"
+// FieldManager identifies the plugin's writes.
+const FieldManager = "kubectl-trainjob"
 
-// changeOptions holds the flags of the commands that change or create TrainJobs.
-type changeOptions struct {
-	*options
-	printer *printer
-	dryRun  string
+// ChangeOptions holds the flags of the commands that change or create TrainJobs.
+type ChangeOptions struct {
+	*Options
+	Printer *Printer
+	DryRun  string
 }
 
 // Values of --dry-run.
 const (
-	dryRunNone   = "none"
-	dryRunClient = "client"
-	dryRunServer = "server"
+	DryRunNone   = "none"
+	DryRunClient = "client"
+	DryRunServer = "server"
 )
 
-// setup is like setupJobCommand, and adds the flags.
-func (o *changeOptions) setup(cmd *cobra.Command, run func(ctx context.Context, c *cluster, name string) error) *cobra.Command {
-	o.setupJobCommand(cmd, run)
-	o.addChangeFlags(cmd)
+// Setup is like SetupJobCommand, and adds the flags.
+func (o *ChangeOptions) Setup(cmd *cobra.Command, run func(ctx context.Context, c *cluster.Client, name string) error) *cobra.Command {
+	o.SetupJobCommand(cmd, run)
+	o.AddFlags(cmd)
 
 	return cmd
 }
 
-// addChangeFlags adds --output and --dry-run. cmd.Args must be set.
-func (o *changeOptions) addChangeFlags(cmd *cobra.Command) {
-	o.printer = o.addPrinter(cmd, "")
-	cmd.Flags().StringVar(&o.dryRun, "dry-run", dryRunNone, `Must be "none", "server" or "client". `+
+// AddFlags adds --output and --dry-run. cmd.Args must be set.
+func (o *ChangeOptions) AddFlags(cmd *cobra.Command) {
+	o.Printer = o.AddPrinter(cmd, "")
+	cmd.Flags().StringVar(&o.DryRun, "dry-run", DryRunNone, `Must be "none", "server" or "client". `+
 		"If client, only print the result. If server, send the request without persisting the change.")
-	cmd.Flags().Lookup("dry-run").NoOptDefVal = dryRunClient
+	cmd.Flags().Lookup("dry-run").NoOptDefVal = DryRunClient
 	cmd.Args = cobra.MatchAll(cmd.Args, func(*cobra.Command, []string) error {
-		if !slices.Contains([]string{dryRunNone, dryRunClient, dryRunServer}, o.dryRun) {
-			return fmt.Errorf(`invalid --dry-run value %q: must be "none", "server" or "client"`, o.dryRun)
+		if !slices.Contains([]string{DryRunNone, DryRunClient, DryRunServer}, o.DryRun) {
+			return fmt.Errorf(`invalid --dry-run value %q: must be "none", "server" or "client"`, o.DryRun)
 		}
 		return nil
 	})
 }
 
-// dryRunOption returns the DryRun option of a request.
-func (o *changeOptions) dryRunOption() []string {
-	if o.dryRun == dryRunServer {
+// DryRunOption returns the DryRun option of a request.
+func (o *ChangeOptions) DryRunOption() []string {
+	if o.DryRun == DryRunServer {
 		return []string{metav1.DryRunAll}
 	}
 	return nil
 }
 
-func (o *changeOptions) print(job *trainer.TrainJob, operation string) error {
-	suffix := textIf(o.dryRun == dryRunClient, " (dry run)") + textIf(o.dryRun == dryRunServer, " (server dry run)")
-	return o.printer.printChange(job, operation+suffix)
+// Print prints a TrainJob that the command has changed. operation is a word such as "created".
+func (o *ChangeOptions) Print(job *trainer.TrainJob, operation string) error {
+	suffix := output.TextIf(o.DryRun == DryRunClient, " (dry run)") + output.TextIf(o.DryRun == DryRunServer, " (server dry run)")
+	return o.Printer.printChange(job, operation+suffix)
 }

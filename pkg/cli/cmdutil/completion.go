@@ -1,4 +1,4 @@
-package cli
+package cmdutil
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"k8s.io/client-go/metadata"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/output"
 )
 
 // completionTimeout limits how long the shell waits for the API server.
@@ -24,8 +25,8 @@ type listable struct {
 	namespaced bool
 }
 
-// registerFlagCompletions makes the shell complete the values of --namespace, --context and --runtime.
-func (o *options) registerFlagCompletions(root *cobra.Command) {
+// RegisterFlagCompletions makes the shell complete the values of --namespace, --context and --runtime.
+func (o *Options) RegisterFlagCompletions(root *cobra.Command) {
 	namespaces := listable{resource: schema.GroupVersionResource{Version: "v1", Resource: "namespaces"}}
 	runtimes := listable{resource: trainer.SchemeGroupVersion.WithResource("trainingruntimes"), namespaced: true}
 	clusterRuntimes := listable{resource: trainer.SchemeGroupVersion.WithResource("clustertrainingruntimes")}
@@ -38,14 +39,14 @@ func (o *options) registerFlagCompletions(root *cobra.Command) {
 	}
 }
 
-func (o *options) completeContexts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	config, _ := o.config.ToRawKubeConfigLoader().RawConfig() // An invalid file has no contexts.
+func (o *Options) completeContexts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	config, _ := o.Config.ToRawKubeConfigLoader().RawConfig() // An invalid file has no contexts.
 
 	return slices.Sorted(maps.Keys(config.Contexts)), cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeJobNames returns the names of the TrainJobs in the namespace.
-func (o *options) completeJobNames(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+// CompleteJobNames returns the names of the TrainJobs in the namespace.
+func (o *Options) CompleteJobNames(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 && !acceptsSeveralNames(cmd) {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -54,14 +55,14 @@ func (o *options) completeJobNames(cmd *cobra.Command, args []string, typed stri
 }
 
 // completeNames returns a function that lists the names of the resources that the user can read.
-func (o *options) completeNames(resources ...listable) cobra.CompletionFunc {
+func (o *Options) completeNames(resources ...listable) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-		c, err := o.connect()
+		c, err := o.Connect()
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 
-		client, err := metadata.NewForConfig(c.config)
+		client, err := metadata.NewForConfig(c.Config)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
@@ -71,7 +72,7 @@ func (o *options) completeNames(resources ...listable) cobra.CompletionFunc {
 
 		names := sets.New[string]()
 		for _, r := range resources {
-			objects, err := client.Resource(r.resource).Namespace(textIf(r.namespaced, c.namespace)).List(ctx, metav1.ListOptions{Limit: 500})
+			objects, err := client.Resource(r.resource).Namespace(output.TextIf(r.namespaced, c.Namespace)).List(ctx, metav1.ListOptions{Limit: 500})
 			if err != nil {
 				continue
 			}

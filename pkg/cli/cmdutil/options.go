@@ -1,32 +1,35 @@
-package cli
+package cmdutil
 
 import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/cli-runtime/pkg/printers"
+
+	"github.com/trainjob/controller/pkg/cli/cluster"
+	"github.com/trainjob/controller/pkg/cli/output"
 )
 
-// options holds the flags and streams that all commands share.
-type options struct {
+// Options holds the flags and streams that all commands share.
+type Options struct {
 	// IOStreams holds the standard streams. Control characters are stripped from the output.
 	genericiooptions.IOStreams
-	// stdout and stderr are Out and ErrOut.
-	stdout *writer
-	stderr *writer
-	config *genericclioptions.ConfigFlags
+	// Stdout and Stderr are Out and ErrOut.
+	Stdout *output.Writer
+	Stderr *output.Writer
+	Config *genericclioptions.ConfigFlags
 }
 
-// newOptions returns the Options for the standard streams of the process.
-func newOptions(streams genericiooptions.IOStreams) *options {
-	stdout, stderr := newWriters(streams.Out, streams.ErrOut, printers.IsTerminal)
+// NewOptions returns the Options for the standard streams of the process.
+func NewOptions(streams genericiooptions.IOStreams) *Options {
+	stdout, stderr := output.NewWriters(streams.Out, streams.ErrOut, printers.IsTerminal)
 
-	return &options{
+	return &Options{
 		IOStreams: genericiooptions.IOStreams{In: streams.In, Out: stdout, ErrOut: stderr},
-		stdout:    stdout,
-		stderr:    stderr,
-		config:    genericclioptions.NewConfigFlags(true),
+		Stdout:    stdout,
+		Stderr:    stderr,
+		Config:    genericclioptions.NewConfigFlags(true),
 	}
 }
 
-// connect returns a client for the cluster and the namespace that the flags select. It sends no request.
-func (o *options) connect() (*cluster, error) { return newCluster(o.config, o.ErrOut) }
+// Connect returns a client for the cluster and the namespace that the flags select. It sends no request.
+func (o *Options) Connect() (*cluster.Client, error) { return cluster.NewClient(o.Config, o.ErrOut) }

@@ -1,4 +1,4 @@
-package cli
+package cmdutil
 
 import (
 	"encoding/json"
@@ -16,8 +16,8 @@ import (
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
-// printer prints in the format that the --output flag selects, with kubectl's printers.
-type printer struct {
+// Printer prints in the format that the --output flag selects, with kubectl's printers.
+type Printer struct {
 	out   io.Writer
 	flags *genericclioptions.PrintFlags
 	// delegate is the printer for the selected format. It is set before the command runs.
@@ -26,9 +26,9 @@ type printer struct {
 	printedText bool
 }
 
-// addPrinter adds kubectl's output flags to a command. An invalid format is rejected before the command runs.
-func (o *options) addPrinter(cmd *cobra.Command, defaultFormat string) *printer {
-	p := &printer{out: o.Out, flags: genericclioptions.NewPrintFlags("").WithDefaultOutput(defaultFormat)}
+// AddPrinter adds kubectl's output flags to a command. An invalid format is rejected before the command runs.
+func (o *Options) AddPrinter(cmd *cobra.Command, defaultFormat string) *Printer {
+	p := &Printer{out: o.Out, flags: genericclioptions.NewPrintFlags("").WithDefaultOutput(defaultFormat)}
 	p.flags.AddFlags(cmd)
 	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
 		p.delegate, err = p.flags.ToPrinter()
@@ -37,8 +37,8 @@ func (o *options) addPrinter(cmd *cobra.Command, defaultFormat string) *printer 
 	return p
 }
 
-// format returns the selected format, or "" for text.
-func (p *printer) format() string {
+// Format returns the selected format, or "" for text.
+func (p *Printer) Format() string {
 	if !p.flags.OutputFlagSpecified() && *p.flags.TemplatePrinterFlags.TemplateArgument != "" {
 		return "go-template"
 	}
@@ -46,21 +46,21 @@ func (p *printer) format() string {
 }
 
 // printChange prints a TrainJob that a command has changed. As text, it prints the name and the operation.
-func (p *printer) printChange(job *trainer.TrainJob, operation string) error {
+func (p *Printer) printChange(job *trainer.TrainJob, operation string) error {
 	job.SetGroupVersionKind(trainer.SchemeGroupVersion.WithKind(trainer.TrainJobKind))
-	if p.format() == "" {
+	if p.Format() == "" {
 		return (&printers.NamePrinter{Operation: operation}).PrintObj(job, p.out)
 	}
 	if !p.flags.JSONYamlPrintFlags.ShowManagedFields {
 		job.ManagedFields = nil
 	}
-	return p.printView(job, nil, job.Name)
+	return p.PrintView(job, nil, job.Name)
 }
 
-// printView prints data that describes the named TrainJobs. Without a format, it calls text, and separates consecutive views
+// PrintView prints data that describes the named TrainJobs. Without a format, it calls text, and separates consecutive views
 // with an empty line.
-func (p *printer) printView(data any, text func(io.Writer) error, names ...string) error {
-	switch p.format() {
+func (p *Printer) PrintView(data any, text func(io.Writer) error, names ...string) error {
+	switch p.Format() {
 	case "":
 		if p.printedText {
 			fmt.Fprintln(p.out)
@@ -77,16 +77,16 @@ func (p *printer) printView(data any, text func(io.Writer) error, names ...strin
 		return errors.Join(errs...)
 	}
 
-	return p.printData(p.out, data)
+	return p.PrintData(p.out, data)
 }
 
-// printObject prints a Kubernetes object in the selected format.
-func (p *printer) printObject(out io.Writer, object runtime.Object) error {
+// PrintObject prints a Kubernetes object in the selected format.
+func (p *Printer) PrintObject(out io.Writer, object runtime.Object) error {
 	return p.delegate.PrintObj(object, out)
 }
 
-// printData prints data in the selected format, which must be a structured one.
-func (p *printer) printData(out io.Writer, data any) error {
+// PrintData prints data in the selected format, which must be a structured one.
+func (p *Printer) PrintData(out io.Writer, data any) error {
 	raw, err := json.Marshal(data)
 	if err != nil {
 		return err

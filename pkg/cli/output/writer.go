@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"fmt"
@@ -12,13 +12,13 @@ import (
 // controlRegexp matches ANSI control sequences, and control characters other than newline and tab.
 var controlRegexp = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|[^\P{Cc}\n\t]`)
 
-// writer strips control characters, because much of the output is untrusted text from other users and their pods. It
+// Writer strips control characters, because much of the output is untrusted text from other users and their pods. It
 // records the first error, so that callers do not need to check each write. It is safe for concurrent use.
-type writer struct {
+type Writer struct {
 	mu  sync.Mutex
 	out io.Writer
 	err error
-	// showsProgress is true while the cursor is on a line of printProgress. It is nil unless out is a terminal, and shared
+	// showsProgress is true while the cursor is on a line of PrintProgress. It is nil unless out is a terminal, and shared
 	// between the writers of a terminal.
 	showsProgress *atomic.Bool
 }
@@ -30,16 +30,16 @@ const (
 	enableWrap  = "\x1b[?7h"
 )
 
-// newWriter returns a Writer that prints each update of a progress bar on a line of its own.
-func newWriter(out io.Writer) *writer { return &writer{out: out} }
+// NewWriter returns a Writer that prints each update of a progress bar on a line of its own.
+func NewWriter(out io.Writer) *Writer { return &Writer{out: out} }
 
-// newWriters returns the writers for standard output and standard error. They redraw progress bars if isTerminal is true for them.
-func newWriters(out, errOut io.Writer, isTerminal func(any) bool) (stdout, stderr *writer) {
-	stdout = newWriter(out)
-	stderr = newWriter(errOut)
+// NewWriters returns the writers for standard output and standard error. They redraw progress bars if isTerminal is true for them.
+func NewWriters(out, errOut io.Writer, isTerminal func(any) bool) (stdout, stderr *Writer) {
+	stdout = NewWriter(out)
+	stderr = NewWriter(errOut)
 
 	showsProgress := &atomic.Bool{}
-	for _, w := range []*writer{stdout, stderr} {
+	for _, w := range []*Writer{stdout, stderr} {
 		if isTerminal(w.out) {
 			w.showsProgress = showsProgress
 		}
@@ -48,8 +48,9 @@ func newWriters(out, errOut io.Writer, isTerminal func(any) bool) (stdout, stder
 	return stdout, stderr
 }
 
-func (w *writer) Write(p []byte) (int, error) {
-	text := stripControlCharacters(string(p))
+// Write writes p without its control characters. It replaces a line of PrintProgress.
+func (w *Writer) Write(p []byte) (int, error) {
+	text := StripControlCharacters(string(p))
 	if w.showsProgress != nil && w.showsProgress.Swap(false) {
 		text = clearLine + text
 	}
@@ -57,9 +58,9 @@ func (w *writer) Write(p []byte) (int, error) {
 	return len(p), w.writeRaw(text)
 }
 
-// printProgress prints a line. On a terminal, the next output replaces it.
-func (w *writer) printProgress(line string) error {
-	line = stripControlCharacters(line)
+// PrintProgress prints a line. On a terminal, the next output replaces it.
+func (w *Writer) PrintProgress(line string) error {
+	line = StripControlCharacters(line)
 	if w.showsProgress == nil {
 		return w.writeRaw(line + "\n")
 	}
@@ -69,7 +70,7 @@ func (w *writer) printProgress(line string) error {
 	return w.writeRaw(clearLine + disableWrap + line + enableWrap + "\r")
 }
 
-func (w *writer) writeRaw(text string) error {
+func (w *Writer) writeRaw(text string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -81,15 +82,16 @@ func (w *writer) writeRaw(text string) error {
 }
 
 // Err returns the first error of a write, or nil.
-func (w *writer) Err() error { return w.writeRaw("") }
+func (w *Writer) Err() error { return w.writeRaw("") }
 
-// unfiltered returns the underlying writer, which does not strip control characters.
-func (w *writer) unfiltered() io.Writer { return w.out }
+// Unfiltered returns the underlying writer, which does not strip control characters.
+func (w *Writer) Unfiltered() io.Writer { return w.out }
 
-func (w *writer) printf(format string, args ...any) { fmt.Fprintf(w, format, args...) }
+// Printf is like fmt.Fprintf. Err returns its error.
+func (w *Writer) Printf(format string, args ...any) { fmt.Fprintf(w, format, args...) }
 
-// stripControlCharacters removes control characters. Unlike redact.StripControl, it preserves formatting characters such as the
+// StripControlCharacters removes control characters. Unlike redact.StripControl, it preserves formatting characters such as the
 // zero-width joiner, which YAML does not escape, so that printed manifests are not altered.
-func stripControlCharacters(text string) string {
+func StripControlCharacters(text string) string {
 	return controlRegexp.ReplaceAllLiteralString(strings.ToValidUTF8(text, "\ufffd"), "")
 }

@@ -1,4 +1,4 @@
-package cli
+package podlogs
 
 import (
 	"bufio"
@@ -13,6 +13,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/trainjob/controller/pkg/cli/cluster"
+	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/inspect"
 )
 
@@ -24,7 +26,7 @@ const cursorUp = "\x1b[A"
 
 // logPrinter prints the log of one container. It can continue with another response, without repeating or omitting a line.
 type logPrinter struct {
-	out    *writer
+	out    *output.Writer
 	prefix string
 	// printed is the end of what has been printed.
 	printed logPosition
@@ -48,7 +50,7 @@ func (p logPosition) after(other logPosition) bool {
 func (p *logPrinter) hasPrinted() bool { return !p.printed.time.IsZero() }
 
 // printLog prints the part of a container's log that the printer has not printed yet.
-func (c *cluster) printLog(ctx context.Context, pod string, options corev1.PodLogOptions, printer *logPrinter) error {
+func printLog(ctx context.Context, c *cluster.Client, pod string, options corev1.PodLogOptions, printer *logPrinter) error {
 	options.Timestamps = true
 	if printer.hasPrinted() {
 		options.SinceTime = &metav1.Time{Time: printer.printed.time}
@@ -56,7 +58,7 @@ func (c *cluster) printLog(ctx context.Context, pod string, options corev1.PodLo
 		options.TailLines = nil
 	}
 
-	response, err := c.core.CoreV1().Pods(c.namespace).GetLogs(pod, &options).Stream(ctx)
+	response, err := c.Core.CoreV1().Pods(c.Namespace).GetLogs(pod, &options).Stream(ctx)
 	if err != nil {
 		return err
 	}
@@ -111,11 +113,11 @@ func (p *logPrinter) printSegment(segment string) error {
 		return err
 	}
 
-	if strings.TrimSpace(stripControlCharacters(text)) == "" {
+	if strings.TrimSpace(output.StripControlCharacters(text)) == "" {
 		return nil
 	}
 
-	return p.out.printProgress(p.prefix + text)
+	return p.out.PrintProgress(p.prefix + text)
 }
 
 // readSegment reads through the next newline or carriage return, or up to maxLineBytes. It drops a segment that an error
@@ -147,20 +149,20 @@ func readSegment(reader *bufio.Reader) (string, error) {
 	return segment.String(), nil
 }
 
-// print prints logs one after another, and reports whether it could read all of them. It returns an error that affects all logs,
+// Print prints logs one after another, and reports whether it could read all of them. It returns an error that affects all logs,
 // and prints any other.
-func (l *logSelection) print(ctx context.Context, c *cluster, containers []podContainer, indexes inspect.Indexes) (complete bool, _ error) {
+func (l *Selection) Print(ctx context.Context, c *cluster.Client, containers []Container, indexes inspect.Indexes) (complete bool, _ error) {
 	complete = true
 	for _, container := range containers {
-		pod := container.pod
-		printer := &logPrinter{out: l.out, prefix: l.prefixOf(container, indexes)}
+		pod := container.Pod
+		printer := &logPrinter{out: l.Out, prefix: l.prefixOf(container, indexes)}
 
-		err := c.printLog(ctx, pod.Name, l.podLogOptions(container.name), printer)
-		if apierrors.IsForbidden(err) || l.out.Err() != nil || ctx.Err() != nil {
+		err := printLog(ctx, c, pod.Name, l.podLogOptions(container.name), printer)
+		if apierrors.IsForbidden(err) || l.Out.Err() != nil || ctx.Err() != nil {
 			return false, err
 		}
 		if err != nil {
-			fmt.Fprintf(l.errOut, "%s%s: %v\n", printer.prefix, pod.Name, err)
+			fmt.Fprintf(l.ErrOut, "%s%s: %v\n", printer.prefix, pod.Name, err)
 			complete = false
 		}
 	}

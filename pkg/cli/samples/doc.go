@@ -1,2 +1,2 @@
-// Package stacks groups the workers of a TrainJob by where their main threads spend their time.
-package stacks
+// Package samples groups the workers of a TrainJob by where their main threads spend their time.
+package samples

@@ -1,4 +1,4 @@
-package cli
+package workdir
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/cli/output"
 )
 
 func decodeYAML[T any](t *testing.T, text string) *T {
@@ -60,7 +61,7 @@ spec:
 `
 
 func TestHelperPodMetadata(t *testing.T) {
-	pod := helper{command: "cp"}.newPod(decodeYAML[corev1.PodTemplateSpec](t, trainingTemplate), nil)
+	pod := Helper{Command: "cp"}.newPod(decodeYAML[corev1.PodTemplateSpec](t, trainingTemplate), nil)
 	want := decodeYAML[corev1.Pod](t, `
 metadata:
   labels: {team: a, azure.workload.identity/use: "true", trainer.kubeflow.org/helper: cp}
@@ -79,11 +80,11 @@ func TestHelperPodMounts(t *testing.T) {
 		false: "[/trainjob/code/out:ro /opt:ro /trainjob/workdir:ro]",
 		true:  "[/data:ro /trainjob/code/out /cache /opt /trainjob/workdir /trainjob/home]",
 	} {
-		pod := helper{writable: writable}.newPod(decodeYAML[corev1.PodTemplateSpec](t, trainingTemplate), &launch.Workdir{Claim: "results"})
+		pod := Helper{Writable: writable}.newPod(decodeYAML[corev1.PodTemplateSpec](t, trainingTemplate), &launch.Workdir{Claim: "results"})
 
 		var mounts []string
 		for _, mount := range pod.Spec.Containers[0].VolumeMounts {
-			mounts = append(mounts, mount.MountPath+textIf(mount.ReadOnly, ":ro"))
+			mounts = append(mounts, mount.MountPath+output.TextIf(mount.ReadOnly, ":ro"))
 		}
 		if got := fmt.Sprint(mounts); got != want {
 			t.Errorf("with writable %t: got mounts %s, want %s", writable, got, want)

@@ -1,4 +1,4 @@
-package cli
+package convert
 
 import (
 	"bytes"
@@ -16,11 +16,13 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/yaml"
 
-	"github.com/trainjob/controller/pkg/cli/convert"
+	"github.com/trainjob/controller/pkg/cli/cmdutil"
+	"github.com/trainjob/controller/pkg/cli/pytorchjob"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
-func newConvertCommand(o *options) *cobra.Command {
+// NewCommand returns the convert command.
+func NewCommand(o *cmdutil.Options) *cobra.Command {
 	var files []string
 	var podTemplate string
 	cmd := &cobra.Command{
@@ -41,18 +43,18 @@ it and prints no objects. Objects of other API groups in the files are printed u
 				return errors.New("specify either the name of a PyTorchJob or files with -f")
 			}
 
-			settings := convert.Options{PodTemplate: strings.ToLower(podTemplate)}
+			settings := pytorchjob.Options{PodTemplate: strings.ToLower(podTemplate)}
 			if !slices.Contains([]string{"", "master", "worker"}, settings.PodTemplate) {
 				return fmt.Errorf("invalid --pod-template %q: use master or worker", podTemplate)
 			}
 
-			c := &conversion{options: o, settings: settings}
+			c := &conversion{Options: o, settings: settings}
 			var errs []error
 			for _, name := range args {
 				errs = append(errs, c.addFromCluster(cmd.Context(), name))
 			}
 			for _, file := range files {
-				errs = append(errs, readDocuments(o.In, file, c.addDocument))
+				errs = append(errs, cmdutil.ReadDocuments(o.In, file, c.addDocument))
 			}
 			if err := errors.Join(errs...); err != nil {
 				return err
@@ -75,8 +77,8 @@ it and prints no objects. Objects of other API groups in the files are printed u
 
 // conversion collects the output of the convert command.
 type conversion struct {
-	*options
-	settings convert.Options
+	*cmdutil.Options
+	settings pytorchjob.Options
 	out      bytes.Buffer
 	// found reports whether any PyTorchJob was converted.
 	found bool
@@ -92,22 +94,22 @@ func (c *conversion) addFromCluster(ctx context.Context, arg string) error {
 		name = rest
 	}
 
-	client, err := c.connect()
+	client, err := c.Connect()
 	if err != nil {
 		return err
 	}
 
-	resource := schema.GroupVersionResource{Group: convert.Group, Version: convert.Version, Resource: "pytorchjobs"}
-	object, err := client.dynamic.Resource(resource).Namespace(client.namespace).Get(ctx, name, metav1.GetOptions{})
+	resource := schema.GroupVersionResource{Group: pytorchjob.Group, Version: pytorchjob.Version, Resource: "pytorchjobs"}
+	object, err := client.Dynamic.Resource(resource).Namespace(client.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return fmt.Errorf("PyTorchJob %q not found in namespace %s: select another namespace with -n, or pass a file with -f",
-			name, client.namespace)
+			name, client.Namespace)
 	}
 	if err != nil {
 		return err
 	}
 
-	return c.addObject(convert.Kind+" "+name, object)
+	return c.addObject(pytorchjob.Kind+" "+name, object)
 }
 
 // addDocument converts a YAML document, which can be empty or a List.
@@ -140,14 +142,14 @@ func (c *conversion) addObject(source string, object *unstructured.Unstructured)
 		return err
 	}
 
-	if object.GroupVersionKind().Group != convert.Group {
+	if object.GroupVersionKind().Group != pytorchjob.Group {
 		if bytes.Contains(data, []byte(`"kind":"PyTorchJob"`)) {
 			fmt.Fprintf(c.ErrOut, "Warning: %s: the PyTorchJob in this %s is not converted\n", source, object.GetKind())
 		}
 		return c.print(object)
 	}
 
-	result, err := convert.PyTorchJob(data, c.settings)
+	result, err := pytorchjob.PyTorchJob(data, c.settings)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package cli
+package convert_test
 
 import (
 	"regexp"
@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/trainjob/controller/pkg/cli"
 )
 
 func TestConvertFiles(t *testing.T) {
@@ -50,7 +52,7 @@ func TestConvertFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			streams, in, out, errOut := genericiooptions.NewTestIOStreams()
 			in.WriteString(tc.input)
-			code := Run([]string{"convert", "-f", "-", "--pod-template", tc.podTemplate}, streams)
+			code := cli.Run([]string{"convert", "-f", "-", "--pod-template", tc.podTemplate}, streams)
 			if code != tc.wantCode || !strings.Contains(errOut.String(), tc.wantLog) {
 				t.Errorf("got exit code %d and messages:\n%s\nwant %d and %q", code, errOut, tc.wantCode, tc.wantLog)
 			}

@@ -1,4 +1,4 @@
-package cli
+package history
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func (o *historyOptions) newClient() (*historyClient, error) {
 		return nil, fmt.Errorf("invalid --history-url value %q: must be a URL such as https://history.example.com", o.url)
 	}
 
-	namespace, _, err := o.config.ToRawKubeConfigLoader().Namespace()
+	namespace, _, err := o.Config.ToRawKubeConfigLoader().Namespace()
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (o *historyOptions) newClient() (*historyClient, error) {
 // transportConfig returns the user's credentials from the kubeconfig. It omits settings that are specific to the API
 // server, such as insecure-skip-tls-verify.
 func (o *historyOptions) transportConfig() (*transport.Config, error) {
-	restConfig, err := o.config.ToRESTConfig()
+	restConfig, err := o.Config.ToRESTConfig()
 	if err != nil {
 		return nil, err
 	}

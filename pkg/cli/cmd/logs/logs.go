@@ -1,4 +1,4 @@
-package cli
+package logs
 
 import (
 	"context"
@@ -9,21 +9,25 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/cluster"
+	"github.com/trainjob/controller/pkg/cli/cmdutil"
+	"github.com/trainjob/controller/pkg/cli/podlogs"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // logOptions holds the flags of the logs command.
 type logOptions struct {
-	logSelection
+	podlogs.Selection
 	attempt int32
 	// hasAttempt reports whether --attempt is set.
 	hasAttempt func() bool
 }
 
-func newLogsCommand(o *options) *cobra.Command {
-	l := &logOptions{logSelection: logSelection{out: o.stdout, errOut: o.stderr}}
-	cmd := o.setupJobCommand(&cobra.Command{
+// NewCommand returns the logs command.
+func NewCommand(o *cmdutil.Options) *cobra.Command {
+	l := &logOptions{Selection: podlogs.Selection{Out: o.Stdout, ErrOut: o.Stderr}}
+	cmd := o.SetupJobCommand(&cobra.Command{
 		Use:   "logs NAME",
 		Short: "Print the logs of a TrainJob's pods",
 		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the pod's index.
@@ -51,60 +55,60 @@ change of state to standard error. It exits when the TrainJob finishes, with cod
 	}, l.run)
 
 	flags := cmd.Flags()
-	flags.StringVarP(&l.container, "container", "c", "",
+	flags.StringVarP(&l.Container, "container", "c", "",
 		"Print the logs of this container. Defaults to each pod's main container, and any that has failed or delays it.")
-	flags.IntVar(&l.index, "index", -1, "Only print the logs of the pod with this index. Defaults to all pods.")
-	flags.BoolVar(&l.all, "all-pods", false, "If true, include the pods of all replicated jobs, such as initializers.")
-	flags.BoolVarP(&l.follow, "follow", "f", false, "If true, stream the logs until the TrainJob finishes, and exit with its result.")
-	flags.BoolVarP(&l.previous, "previous", "p", false, "If true, print the logs of the previous instance of each container.")
-	flags.Int64Var(&l.tail, "tail", -1, "Number of recent lines to print per container. Defaults to all lines.")
-	flags.DurationVar(&l.since, "since", 0, "Only print logs newer than a relative duration like 5s, 2m, or 3h. Defaults to all logs.")
+	flags.IntVar(&l.Index, "index", -1, "Only print the logs of the pod with this index. Defaults to all pods.")
+	flags.BoolVar(&l.All, "all-pods", false, "If true, include the pods of all replicated jobs, such as initializers.")
+	flags.BoolVarP(&l.Follow, "follow", "f", false, "If true, stream the logs until the TrainJob finishes, and exit with its result.")
+	flags.BoolVarP(&l.Previous, "previous", "p", false, "If true, print the logs of the previous instance of each container.")
+	flags.Int64Var(&l.Tail, "tail", -1, "Number of recent lines to print per container. Defaults to all lines.")
+	flags.DurationVar(&l.Since, "since", 0, "Only print logs newer than a relative duration like 5s, 2m, or 3h. Defaults to all logs.")
 	l.addAttemptFlag(cmd)
 
 	return cmd
 }
 
-func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
+func (l *logOptions) run(ctx context.Context, c *cluster.Client, name string) error {
 	if l.hasAttempt() {
 		return l.printAttempt(ctx, c, name)
 	}
-	if !l.follow {
+	if !l.Follow {
 		return l.printOnce(ctx, c, name)
 	}
 
-	if l.previous {
+	if l.Previous {
 		return errors.New("--previous cannot be used with --follow: remove one of them")
 	}
 
-	f := l.newFollower(c, name)
-	if err := f.wait(ctx); err != nil {
+	f := l.NewFollower(c, name)
+	if err := f.Wait(ctx); err != nil {
 		return err
 	}
 
-	saved := l.findLogsOfDeletedPods(ctx, c, f.job, f.followed)
+	saved := l.findLogsOfDeletedPods(ctx, c, f.Job, f.Followed)
 	if err := l.printSavedLogs(saved); err != nil {
 		return err
 	}
-	if len(saved) > 0 || len(f.followed) == 0 {
-		l.printCopyCommand(c, f.job)
+	if len(saved) > 0 || len(f.Followed) == 0 {
+		l.printCopyCommand(c, f.Job)
 	}
-	if len(saved)+len(f.followed) == 0 {
-		fmt.Fprintln(l.errOut, "Warning:", l.newNoLogsError(c, f.job, nil))
+	if len(saved)+len(f.Followed) == 0 {
+		fmt.Fprintln(l.ErrOut, "Warning:", l.newNoLogsError(c, f.Job, nil))
 	}
 
-	return f.printResult()
+	return f.PrintResult()
 }
 
 // printOnce prints the saved and the live logs as they are now.
-func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) error {
-	objects, err := c.getJobAndPods(ctx, name)
+func (l *logOptions) printOnce(ctx context.Context, c *cluster.Client, name string) error {
+	objects, err := c.GetJobAndPods(ctx, name)
 	if err != nil {
 		return err
 	}
 
 	indexes := inspect.GetIndexes(objects)
-	pods := l.selectPods(objects, indexes)
-	started := l.selectContainers(objects.Job, pods)
+	pods := l.Pods(objects, indexes)
+	started := l.Containers(objects.Job, pods)
 
 	// The pod that has failed usually remains, so that its error comes last.
 	saved := l.findLogsOfDeletedPods(ctx, c, objects.Job, started)
@@ -112,7 +116,7 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 		return err
 	}
 
-	complete, err := l.print(ctx, c, started, indexes)
+	complete, err := l.Print(ctx, c, started, indexes)
 	if err != nil {
 		return err
 	}
@@ -124,26 +128,26 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster, name string) err
 		return l.newNoLogsError(c, objects.Job, pods)
 	}
 	if !complete {
-		return errAlreadyReported
+		return cmdutil.ErrAlreadyReported
 	}
 
 	return nil
 }
 
 // newNoLogsError returns an error that describes why no logs are available.
-func (l *logOptions) newNoLogsError(c *cluster, job *trainer.TrainJob, pods []*corev1.Pod) error {
-	if err := l.validateContainer(pods); err != nil {
+func (l *logOptions) newNoLogsError(c *cluster.Client, job *trainer.TrainJob, pods []*corev1.Pod) error {
+	if err := l.ValidateContainer(pods); err != nil {
 		return err
 	}
 
-	status := fmt.Sprintf(`"kubectl trainjob status %s %s"`, job.Name, c.scope())
+	status := fmt.Sprintf(`"kubectl trainjob status %s %s"`, job.Name, c.Scope())
 	switch {
 	case !trainjob.IsManaged(job):
-		return fmt.Errorf("%s is managed by MultiKueue: read its logs in the worker cluster while it runs", jobID(job))
-	case len(pods) == 0 && l.index >= 0:
-		return fmt.Errorf("%s has no pod with index %d: run %s to list its pods", jobID(job), l.index, status)
+		return fmt.Errorf("%s is managed by MultiKueue: read its logs in the worker cluster while it runs", cluster.JobID(job))
+	case len(pods) == 0 && l.Index >= 0:
+		return fmt.Errorf("%s has no pod with index %d: run %s to list its pods", cluster.JobID(job), l.Index, status)
 	case len(pods) == 0 && trainjob.IsFinished(job):
-		return fmt.Errorf("%s has finished and has no pods: run %s for details", jobID(job), status)
+		return fmt.Errorf("%s has finished and has no pods: run %s for details", cluster.JobID(job), status)
 	}
-	return fmt.Errorf("%s has no started containers: run %s for details", jobID(job), status)
+	return fmt.Errorf("%s has no started containers: run %s for details", cluster.JobID(job), status)
 }

@@ -1,4 +1,4 @@
-package cli
+package render
 
 import (
 	"context"
@@ -19,6 +19,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/artifacts"
+	"github.com/trainjob/controller/pkg/cli/cluster"
 )
 
 // crdSchema holds the validators that the API server builds from a CRD.
@@ -67,8 +68,8 @@ func lazySchema(kind string) func() (*crdSchema, error) {
 }
 
 // validateSchema checks a YAML document against the CRD of its kind, as the API server does when the object is created.
-func validateSchema(id objectID, document []byte) error {
-	s, err := crdSchemas[id.kind]()
+func validateSchema(id cluster.ObjectID, document []byte) error {
+	s, err := crdSchemas[id.Kind]()
 	if err != nil {
 		return fmt.Errorf("failed to load the CRD: %w", err)
 	}
@@ -79,7 +80,7 @@ func validateSchema(id objectID, document []byte) error {
 	}
 
 	delete(object, "status")
-	object["metadata"] = map[string]any{"name": id.name} // The rules can read only the name, which may be generated.
+	object["metadata"] = map[string]any{"name": id.Name} // The rules can read only the name, which may be generated.
 	defaulting.PruneNonNullableNullsWithoutDefaults(object, s.structural)
 	defaulting.Default(object, s.structural)
 

@@ -1,4 +1,4 @@
-package cli
+package run
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/launch"
 )
 
@@ -20,7 +21,7 @@ func generateDirName(job *trainer.TrainJob) string { return job.Name + "-" + ran
 // renewWrapper makes the copy of a TrainJob unpack its code again, in a new directory unless the user has named one. It returns
 // that directory, or nil if the TrainJob has none.
 func renewWrapper(job *trainer.TrainJob) *launch.Workdir {
-	settings, found := getSettings(job)
+	settings, found := launch.GetSettings(job)
 	if !found {
 		return nil
 	}
@@ -36,14 +37,14 @@ func renewWrapper(job *trainer.TrainJob) *launch.Workdir {
 }
 
 // checkWorkdir verifies that all training pods can write to the claim of --workdir, unless the user cannot read the claim.
-func (c *cluster) checkWorkdir(ctx context.Context, p *plan) error {
+func checkWorkdir(ctx context.Context, c *cluster.Client, p *plan) error {
 	if p.workdir == nil {
 		return nil
 	}
 
-	claim, err := c.core.CoreV1().PersistentVolumeClaims(c.namespace).Get(ctx, p.workdir.Claim, metav1.GetOptions{})
+	claim, err := c.Core.CoreV1().PersistentVolumeClaims(c.Namespace).Get(ctx, p.workdir.Claim, metav1.GetOptions{})
 	if err != nil {
-		return ignoreForbidden(err)
+		return cluster.IgnoreForbidden(err)
 	}
 
 	pods := p.objects.Nodes

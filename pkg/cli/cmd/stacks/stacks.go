@@ -1,4 +1,4 @@
-package cli
+package stacks
 
 import (
 	"context"
@@ -14,7 +14,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/util/workqueue"
 
-	"github.com/trainjob/controller/pkg/cli/stacks"
+	"github.com/trainjob/controller/pkg/cli/cluster"
+	"github.com/trainjob/controller/pkg/cli/cmdutil"
+	"github.com/trainjob/controller/pkg/cli/output"
+	"github.com/trainjob/controller/pkg/cli/samples"
 	"github.com/trainjob/controller/pkg/inspect"
 )
 
@@ -29,15 +32,16 @@ const (
 
 // stacksOptions holds the flags of the stacks command.
 type stacksOptions struct {
-	*options
-	printer  *printer
+	*cmdutil.Options
+	printer  *cmdutil.Printer
 	duration time.Duration
 	full     bool
 }
 
-func newStacksCommand(parent *options) *cobra.Command {
-	o := &stacksOptions{options: parent}
-	cmd := o.setupJobCommand(&cobra.Command{
+// NewCommand returns the stacks command.
+func NewCommand(parent *cmdutil.Options) *cobra.Command {
+	o := &stacksOptions{Options: parent}
+	cmd := o.SetupJobCommand(&cobra.Command{
 		Use:   "stacks NAME",
 		Short: "Show where the processes of a running TrainJob are",
 		Long: `Show why a PyTorch TrainJob is slow or stuck.
@@ -55,25 +59,25 @@ It requires the worker hook, and permission to create pods/exec.`,
 
 	cmd.Flags().DurationVar(&o.duration, "duration", 4*time.Second, "How long to sample. It should cover several training steps.")
 	cmd.Flags().BoolVar(&o.full, "full", false, "If true, print the most frequent stack of each line.")
-	o.printer = o.addPrinter(cmd, "")
+	o.printer = o.AddPrinter(cmd, "")
 
 	return cmd
 }
 
-func (o *stacksOptions) run(ctx context.Context, c *cluster, name string) error {
+func (o *stacksOptions) run(ctx context.Context, c *cluster.Client, name string) error {
 	if o.duration <= 0 {
 		return fmt.Errorf("invalid --duration value %s: must be positive", o.duration)
 	}
 
-	pods, err := c.getPodsToSample(ctx, name)
+	pods, err := getPodsToSample(ctx, c, name)
 	if err != nil {
 		return err
 	}
 
-	workers := make([][]stacks.Worker, len(pods))
+	workers := make([][]samples.Worker, len(pods))
 	errs := make([]error, len(pods))
 	workqueue.ParallelizeUntil(ctx, maxConcurrentExecs, len(pods), func(i int) {
-		errs[i] = panicAsError(func() (err error) {
+		errs[i] = cmdutil.PanicAsError(func() (err error) {
 			workers[i], err = o.sample(ctx, c, pods[i])
 			return err
 		})
@@ -82,17 +86,17 @@ func (o *stacksOptions) run(ctx context.Context, c *cluster, name string) error 
 		return ctx.Err()
 	}
 
-	report := stacks.NewReport(slices.Concat(workers...))
+	report := samples.NewReport(slices.Concat(workers...))
 	for i, err := range errs {
 		if apierrors.IsForbidden(err) {
 			return err
 		}
 		if err != nil {
-			report.PodErrors = append(report.PodErrors, stacks.PodError{Pod: pods[i].Name, Node: pods[i].Spec.NodeName, Message: err.Error()})
+			report.PodErrors = append(report.PodErrors, samples.PodError{Pod: pods[i].Name, Node: pods[i].Spec.NodeName, Message: err.Error()})
 		}
 	}
 
-	err = o.printer.printView(report, func(out io.Writer) error { return o.printReport(out, report) }, name)
+	err = o.printer.PrintView(report, func(out io.Writer) error { return o.printReport(out, report) }, name)
 	if err == nil && len(report.Groups) == 0 {
 		return errors.New("no worker could be sampled")
 	}
@@ -101,29 +105,29 @@ func (o *stacksOptions) run(ctx context.Context, c *cluster, name string) error 
 }
 
 // getPodsToSample returns the current training pods that have the worker hook.
-func (c *cluster) getPodsToSample(ctx context.Context, name string) ([]*corev1.Pod, error) {
-	objects, err := c.getJobAndPods(ctx, name)
+func getPodsToSample(ctx context.Context, c *cluster.Client, name string) ([]*corev1.Pod, error) {
+	objects, err := c.GetJobAndPods(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 
-	pods := slices.DeleteFunc(inspect.LatestPods(objects.Pods), func(pod *corev1.Pod) bool { return !isTrainingPod(pod) })
+	pods := slices.DeleteFunc(inspect.LatestPods(objects.Pods), func(pod *corev1.Pod) bool { return !cluster.IsTrainingPod(pod) })
 	if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return pod.Status.Phase == corev1.PodRunning }) {
 		return nil, fmt.Errorf(`TrainJob %s/%s has no running training pods: run "kubectl trainjob status %[2]s %[3]s" for details`,
-			c.namespace, name, c.scope())
+			c.Namespace, name, c.Scope())
 	}
 
-	pods = slices.DeleteFunc(pods, func(pod *corev1.Pod) bool { return !hasWorkerHook(pod) })
+	pods = slices.DeleteFunc(pods, func(pod *corev1.Pod) bool { return !cluster.HasWorkerHook(pod) })
 	if len(pods) == 0 {
 		return nil, fmt.Errorf("TrainJob %s/%s does not use the worker hook: use a PyTorch runtime with mlPolicy.torch.workerHook: Enabled",
-			c.namespace, name)
+			c.Namespace, name)
 	}
 
 	return pods, nil
 }
 
 // sample returns the samples of all workers in a pod.
-func (o *stacksOptions) sample(ctx context.Context, c *cluster, pod *corev1.Pod) ([]stacks.Worker, error) {
+func (o *stacksOptions) sample(ctx context.Context, c *cluster.Client, pod *corev1.Pod) ([]samples.Worker, error) {
 	if pod.Status.Phase != corev1.PodRunning {
 		return nil, fmt.Errorf("the pod is %s", pod.Status.Phase)
 	}
@@ -133,24 +137,24 @@ func (o *stacksOptions) sample(ctx context.Context, c *cluster, pod *corev1.Pod)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %s", timeout))
 	defer cancel()
 
-	return c.runSampler(ctx, pod, fmt.Sprint(o.duration.Seconds()))
+	return c.RunSampler(ctx, pod, fmt.Sprint(o.duration.Seconds()))
 }
 
-func (o *stacksOptions) printReport(out io.Writer, report *stacks.Report) error {
+func (o *stacksOptions) printReport(out io.Writer, report *samples.Report) error {
 	if report.Hang != "" {
-		fmt.Fprintf(out, "Hang: %s\n\n", collapseWhitespace(report.Hang))
+		fmt.Fprintf(out, "Hang: %s\n\n", output.CollapseWhitespace(report.Hang))
 	}
 
 	table := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "RANKS\tSAMPLES\tLINE")
 	for _, pod := range report.PodErrors {
-		fmt.Fprintf(table, "? (%s)\t-\tpod %s: %s\n", valueOrDash(pod.Node), pod.Pod, collapseWhitespace(pod.Message))
+		fmt.Fprintf(table, "? (%s)\t-\tpod %s: %s\n", output.ValueOrDash(pod.Node), pod.Pod, output.CollapseWhitespace(pod.Message))
 	}
 
 	for _, group := range report.Groups {
 		label := group.Label()
 		if group.Problem != "" {
-			fmt.Fprintf(table, "%s\t-\tno response: %s\n", label, collapseWhitespace(group.Problem))
+			fmt.Fprintf(table, "%s\t-\tno response: %s\n", label, output.CollapseWhitespace(group.Problem))
 		}
 
 		for i, line := range group.Lines {
@@ -158,11 +162,11 @@ func (o *stacksOptions) printReport(out io.Writer, report *stacks.Report) error 
 				break
 			}
 
-			text := line.Location + textIf(line.Activity != "", " ("+line.Activity+")")
-			fmt.Fprintf(table, "%s\t%d%%\t%s\n", textIf(i == 0, label), line.Percent, collapseWhitespace(text))
+			text := line.Location + output.TextIf(line.Activity != "", " ("+line.Activity+")")
+			fmt.Fprintf(table, "%s\t%d%%\t%s\n", output.TextIf(i == 0, label), line.Percent, output.CollapseWhitespace(text))
 			if o.full {
 				for _, frame := range line.Stack {
-					fmt.Fprintf(table, "\t\t  %s\n", collapseWhitespace(frame))
+					fmt.Fprintf(table, "\t\t  %s\n", output.CollapseWhitespace(frame))
 				}
 			}
 		}

@@ -1,4 +1,4 @@
-package cli
+package suspend
 
 import (
 	"context"
@@ -11,14 +11,18 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/cluster"
+	"github.com/trainjob/controller/pkg/cli/cmdutil"
+	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-func newSuspendCommand(parent *options) *cobra.Command {
-	o := &changeOptions{options: parent}
-	return o.setup(&cobra.Command{
+// NewCommand returns the suspend command.
+func NewCommand(parent *cmdutil.Options) *cobra.Command {
+	o := &cmdutil.ChangeOptions{Options: parent}
+	return o.Setup(&cobra.Command{
 		Use:   "suspend NAME...",
 		Short: "Suspend TrainJobs",
 		Long: `Suspend TrainJobs by setting spec.suspend to true.
@@ -33,14 +37,15 @@ the commands that deactivate and reactivate its Workload.`,
 
   # Suspend all TrainJobs with the label project=nlp
   kubectl trainjob suspend $(kubectl get trainjobs -l project=nlp -o name)`,
-	}, func(ctx context.Context, c *cluster, name string) error {
-		return o.setSuspend(ctx, c, name, operationSuspended)
+	}, func(ctx context.Context, c *cluster.Client, name string) error {
+		return setSuspend(ctx, o, c, name, operationSuspended)
 	})
 }
 
-func newResumeCommand(parent *options) *cobra.Command {
-	o := &changeOptions{options: parent}
-	return o.setup(&cobra.Command{
+// NewResumeCommand returns the resume command.
+func NewResumeCommand(parent *cmdutil.Options) *cobra.Command {
+	o := &cmdutil.ChangeOptions{Options: parent}
+	return o.Setup(&cobra.Command{
 		Use:   "resume NAME...",
 		Short: "Resume suspended TrainJobs",
 		Long: `Resume suspended TrainJobs by setting spec.suspend to false.
@@ -49,8 +54,8 @@ Only Kueue can resume a TrainJob that it manages. The command prints why Kueue h
 or how to reactivate its Workload.`,
 		Example: `  # Resume the TrainJob bert
   kubectl trainjob resume bert`,
-	}, func(ctx context.Context, c *cluster, name string) error {
-		return o.setSuspend(ctx, c, name, operationResumed)
+	}, func(ctx context.Context, c *cluster.Client, name string) error {
+		return setSuspend(ctx, o, c, name, operationResumed)
 	})
 }
 
@@ -60,17 +65,17 @@ const (
 	operationResumed   = "resumed"
 )
 
-func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name, operation string) error {
-	job, err := c.get(ctx, name)
+func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client, name, operation string) error {
+	job, err := c.GetJob(ctx, name)
 	if err != nil {
 		return err
 	}
 
 	if trainjob.IsFinished(job) {
 		return fmt.Errorf(`TrainJob %s/%s is %s and cannot be %s: use "kubectl trainjob rerun %[2]s %[5]s" to run it again`,
-			job.Namespace, name, trainjob.TerminalState(job), operation, c.scope())
+			job.Namespace, name, trainjob.TerminalState(job), operation, c.Scope())
 	}
-	if err := c.rejectIfKueueManages(ctx, job, operation); err != nil {
+	if err := rejectIfKueueManages(ctx, c, job, operation); err != nil {
 		return err
 	}
 
@@ -78,12 +83,12 @@ func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name, operat
 	switch {
 	case trainjob.IsSuspended(job) == suspend:
 		operation = "already " + operation
-	case o.dryRun == dryRunClient:
+	case o.DryRun == cmdutil.DryRunClient:
 		job.Spec.Suspend = &suspend
 	default:
 		patch := fmt.Appendf(nil, `{"spec":{"suspend":%t}}`, suspend)
-		options := metav1.PatchOptions{FieldManager: fieldManager, DryRun: o.dryRunOption()}
-		if job, err = c.trainer.TrainJobs(c.namespace).Patch(ctx, name, types.MergePatchType, patch, options); err != nil {
+		options := metav1.PatchOptions{FieldManager: cmdutil.FieldManager, DryRun: o.DryRunOption()}
+		if job, err = c.Trainer.TrainJobs(c.Namespace).Patch(ctx, name, types.MergePatchType, patch, options); err != nil {
 			return err
 		}
 	}
@@ -92,20 +97,20 @@ func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name, operat
 		fmt.Fprintf(o.ErrOut, "Warning: TrainJob %s is managed by Kueue (queue %q), which may override spec.suspend\n", name, queue)
 	}
 
-	return o.print(job, operation)
+	return o.Print(job, operation)
 }
 
 // rejectIfKueueManages returns an error if the TrainJob has a Workload. Kueue reverts a change of spec.suspend, but only after the
 // pods have stopped.
-func (c *cluster) rejectIfKueueManages(ctx context.Context, job *trainer.TrainJob, operation string) error {
+func rejectIfKueueManages(ctx context.Context, c *cluster.Client, job *trainer.TrainJob, operation string) error {
 	objects := &inspect.Objects{Job: job}
-	err := c.readWorkload(ctx, objects)
-	if ignoreForbidden(err) != nil && !apierrors.IsNotFound(err) {
+	err := c.ReadWorkload(ctx, objects)
+	if cluster.IgnoreForbidden(err) != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
 
 	// A user who cannot list Workloads can still tell that Kueue is installed.
-	mayHaveWorkload := apierrors.IsForbidden(err) && hasKueuePatch(job)
+	mayHaveWorkload := apierrors.IsForbidden(err) && cluster.HasKueuePatch(job)
 	queue := objects.Queue
 
 	var workload string
@@ -113,18 +118,18 @@ func (c *cluster) rejectIfKueueManages(ctx context.Context, job *trainer.TrainJo
 	case queue != nil && queue.Workload != "":
 		workload = "workloads.kueue.x-k8s.io/" + queue.Workload
 	case queue != nil && mayHaveWorkload:
-		workload = fmt.Sprintf("$(kubectl get workloads.kueue.x-k8s.io %s -l %s=%s -o name)", c.scope(), labelKueueJobUID, job.UID)
+		workload = fmt.Sprintf("$(kubectl get workloads.kueue.x-k8s.io %s -l %s=%s -o name)", c.Scope(), cluster.LabelKueueJobUID, job.UID)
 	case mayHaveWorkload && operation == operationResumed:
-		c.warn("if Kueue requires a queue in this namespace, it suspends the TrainJob again: " +
+		c.Warn("if Kueue requires a queue in this namespace, it suspends the TrainJob again: " +
 			"checking that requires permission to list workloads.kueue.x-k8s.io")
 		return nil
 	default:
 		return nil
 	}
 
-	message := fmt.Sprintf("%s is managed by Kueue, which would revert the change", jobID(job))
+	message := fmt.Sprintf("%s is managed by Kueue, which would revert the change", cluster.JobID(job))
 	if operation == operationResumed {
-		message = textutil.JoinSentences(message, collapseWhitespace(queue.DescribeWait()))
+		message = textutil.JoinSentences(message, output.CollapseWhitespace(queue.DescribeWait()))
 		if isActive := queue.Workload != "" && !queue.Deactivated; isActive {
 			return errors.New(message) // Reactivating the Workload would not help.
 		}
@@ -135,5 +140,5 @@ To stop it, deactivate its Workload:
   kubectl patch %[2]s %[3]s --type=merge -p '{"spec":{"active":false}}'
 To queue it again, reactivate the Workload:
   kubectl patch %[2]s %[3]s --type=merge -p '{"spec":{"active":true}}'
-This requires permission to patch workloads.kueue.x-k8s.io`, message, c.scope(), workload)
+This requires permission to patch workloads.kueue.x-k8s.io`, message, c.Scope(), workload)
 }

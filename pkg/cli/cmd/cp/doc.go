@@ -1,0 +1,2 @@
+// Package cp implements the cp command, which copies files from a working directory.
+package cp

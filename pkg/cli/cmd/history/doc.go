@@ -1,0 +1,2 @@
+// Package history implements the history command, a client of the history server.
+package history

@@ -1,0 +1,2 @@
+// Package logs implements the logs command, which prints live and saved logs.
+package logs

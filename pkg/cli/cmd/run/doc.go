@@ -1,0 +1,2 @@
+// Package run implements the run and rerun commands, which submit a directory or copy a TrainJob.
+package run

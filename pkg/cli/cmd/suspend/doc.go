@@ -1,0 +1,2 @@
+// Package suspend implements the suspend and resume commands.
+package suspend

@@ -1,0 +1,2 @@
+// Package version implements the version command.
+package version
