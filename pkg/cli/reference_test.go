@@ -18,6 +18,14 @@ func TestHelpOfBoolFlags(t *testing.T) {
 	}
 }
 
+func TestCommandsAreGrouped(t *testing.T) {
+	for _, cmd := range NewCommand(genericiooptions.NewTestIOStreamsDiscard()).Commands() {
+		if cmd.GroupID == "" && cmd.Name() != "version" {
+			t.Errorf("command %s is in no group of the help", cmd.Name())
+		}
+	}
+}
+
 func TestFlagDocs(t *testing.T) {
 	golden.File(t, "../../docs/reference/kubectl-trainjob.md", clidocs.Page(NewCommand(genericiooptions.NewTestIOStreamsDiscard())))
 }
