@@ -58,7 +58,7 @@ func printLog(ctx context.Context, c *cluster.Client, pod string, options corev1
 		options.TailLines = nil
 	}
 
-	response, err := c.Core.CoreV1().Pods(c.Namespace).GetLogs(pod, &options).Stream(ctx)
+	response, err := c.Core.Pods(c.Namespace).GetLogs(pod, &options).Stream(ctx)
 	if err != nil {
 		return err
 	}

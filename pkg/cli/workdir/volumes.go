@@ -52,7 +52,7 @@ func FindClaim(ctx context.Context, c *cluster.Client, source *corev1.Persistent
 		return nil, nil
 	}
 
-	claim, err := c.Core.CoreV1().PersistentVolumeClaims(c.Namespace).Get(ctx, source.ClaimName, metav1.GetOptions{})
+	claim, err := c.Core.PersistentVolumeClaims(c.Namespace).Get(ctx, source.ClaimName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil, fmt.Errorf(`claim %q not found: create it, or select one of "kubectl get pvc %s"`, source.ClaimName, c.Scope())
 	}

@@ -42,7 +42,7 @@ func checkWorkdir(ctx context.Context, c *cluster.Client, p *plan) error {
 		return nil
 	}
 
-	claim, err := c.Core.CoreV1().PersistentVolumeClaims(c.Namespace).Get(ctx, p.workdir.Claim, metav1.GetOptions{})
+	claim, err := c.Core.PersistentVolumeClaims(c.Namespace).Get(ctx, p.workdir.Claim, metav1.GetOptions{})
 	if err != nil {
 		return cluster.IgnoreForbidden(err)
 	}
