@@ -141,7 +141,17 @@ func (c *checker) hasEvidentlyFinished(run *jobRun) bool {
 // affectsAttempt reports whether the faults of a replicated job may determine how an attempt ends. Those of a step or a side
 // job do so only if its Job could not handle them.
 func (c *checker) affectsAttempt(run *jobRun) bool {
-	return run.name == trainerJob || isPartner(run.name) || run.failing || c.hasLostNeededPod(run) || c.blocksDependents(run)
+	if run.name == trainerJob || isPartner(run.name) {
+		return true
+	}
+
+	// JobSet deletes an unfinished step when another Job has failed, so nothing replaces a pod that is lost then.
+	isAbandoned := run.attempt.isFailing() && run.name != sideJob && run.succeededAt.IsZero()
+	if isAbandoned && slices.ContainsFunc(run.faults(), (*podFault).delaysTermination) {
+		return true
+	}
+
+	return run.failing || c.hasLostNeededPod(run) || c.blocksDependents(run)
 }
 
 // blocksDependents reports whether a step has succeeded, but a lost pod keeps its Job from completing.

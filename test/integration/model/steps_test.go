@@ -143,6 +143,19 @@ var stories = map[string]story{
 		counted:  1,
 		runs:     map[string]int{datasetJob: 1, serverJob: 1, trainerJob: 1, evaluatorJob: 1, uploadJob: 2},
 	},
+	"the controller sees training fail before it sees the Job of a removed download succeed": {
+		settings: fullPipeline,
+		events: func(s *script) {
+			download := s.advanceTo(datasetJob)
+			defer s.stallWatch(jobs)()
+			s.exit(download, 0)
+			download.drain()
+			s.inject(s.advanceTo(trainerJob), podEvicted)
+			s.settle()
+		},
+		restarts: 1,
+		runs:     map[string]int{datasetJob: 1, trainerJob: 2},
+	},
 	"a sidecar fails before a broken GPU is reported": {
 		settings: retryingPipeline,
 		events:   func(s *script) { s.inject(s.advanceTo(trainerJob), gpuFailed) },
@@ -328,6 +341,21 @@ func TestJobSetRestartsDuringSuspension(t *testing.T) {
 
 		time.Sleep(longestRestart)
 		side.deleteNode(s.ctx)
+	})
+}
+
+func TestFailedJobSetIsDeletedInForeground(t *testing.T) {
+	want := restartedOnce
+	want.counted = 1
+
+	runScript(t, settings{restartedBy: actorController, pipeline: pipeline{hasSideJob: true}}, want, func(s *script) {
+		s.backoffLimit = 1
+		s.startTrainJob(1)
+		side := s.podOf(sideJob)
+		s.inject(s.pod(0), podCrashed)
+		s.settle()
+		s.loseNode(side)
+		s.delete(actorUser, key{resource: jobSets, name: scriptedJob.name}, deleteForeground)
 	})
 }
 
