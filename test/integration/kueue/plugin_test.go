@@ -83,6 +83,8 @@ func TestPluginSuspend(t *testing.T) {
 	// An administrator runs the command for that user.
 	shell.Run(t, strings.ReplaceAll(deactivate, editor.Kubeconfig, env.Cluster.Kubeconfig()))
 	waitForSuspended(t, namespace, "a")
+	// If the TrainJob is scaled before Kueue has released its quota, Kueue replaces the Workload with an active one.
+	reactivate := getCommands(administrator(namespace), "resume")[1]
 	env.Kubectl(t, "-n", namespace, "scale", "trainjob", "a", "--replicas=3")
 	harness.Eventually(t, 2*harness.Timeout, func() string {
 		if w := getWorkload(t, namespace, "a"); w == nil || w.Spec.PodSets[0].Count != 3 {
@@ -91,7 +93,7 @@ func TestPluginSuspend(t *testing.T) {
 		return ""
 	})
 
-	shell.Run(t, getCommands(administrator(namespace), "resume")[1])
+	shell.Run(t, reactivate)
 	waitForRunningInPool(t, namespace, "a", "spot", 3)
 }
 
