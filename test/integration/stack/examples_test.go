@@ -231,6 +231,7 @@ func TestPipelineExampleGetsNewClaim(t *testing.T) {
 		return shell.Run(t, strings.NewReplacer("kubectl", "kubectl -n "+namespace, "pipeline-x7k2p", name).Replace(commands))
 	}
 
+	run("kubectl create secret", "")
 	run("kubectl apply -f artifacts/examples/pipeline", "")
 	var names []string
 	for range 2 {
