@@ -116,6 +116,11 @@ func splitFinishedSteps(job *trainer.TrainJob) (names []string, digests trainer.
 // checkNoStepIsForgotten checks that an attempt does not end without a record of the steps that have evidently finished in it.
 func (c *checker) checkNoStepIsForgotten(a *attempt) {
 	isUnrecorded := func(name string) bool { return a.includes(name) && !a.run(name).recorded }
+	hasJob := func(name string) bool { return c.server.objects[jobKey(a.history.job.Name, name)] != nil }
+
+	// A failed JobSet deletes the Job of an evaluator that was not complete yet.
+	isEvaluated := c.hasEvidentlyFinished(a.run(evaluatorJob)) && hasJob(evaluatorJob)
+
 	for _, name := range c.inputs(c.lastJob()) {
 		hasInputs := !slices.ContainsFunc(c.inputs(name), isUnrecorded)
 		if !isUnrecorded(name) || !hasInputs || !c.hasEvidentlyFinished(a.run(name)) {
@@ -123,9 +128,9 @@ func (c *checker) checkNoStepIsForgotten(a *attempt) {
 		}
 
 		switch {
-		case name == trainerJob && c.hasEvaluator && !c.hasEvidentlyFinished(a.run(evaluatorJob)):
+		case name == trainerJob && c.hasEvaluator && !isEvaluated:
 			c.count(limitUnfinishedEvaluator)
-		case c.server.objects[jobKey(a.history.job.Name, name)] == nil:
+		case !hasJob(name):
 			c.count(limitDeletedJob)
 		default:
 			c.addViolationf("attempt %d has ended without a record of step %s, which has finished", a.number, name)
