@@ -8,7 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../pkg/workerhook"
 ruff() { ../../hack/tool.sh ruff "$@"; }
 
 export RUFF_NO_CACHE=true
-files=(--config ruff.toml . ../cli/launch ../cli/transfer)
+files=(--config ruff.toml . ../cli/launch ../cli/transfer ../../artifacts/examples/checkpoints)
 if [[ ${1:-} == --fix ]]; then
   ruff format "${files[@]}"
   ruff check --fix "${files[@]}"

@@ -1,0 +1,113 @@
+"""A Lightning Trainer that saves a checkpoint when its pod is stopped, and resumes at the next step.
+
+Run it with "python train.py", or in a cluster as docs/tasks/checkpoints.md shows.
+"""
+
+import math
+import os
+import signal
+import sys
+
+import lightning as L
+import torch
+from torch import nn
+from torch.utils.data import DataLoader, DistributedSampler, TensorDataset
+
+EPOCHS = 10
+BATCH_SIZE = 64  # For all ranks together, so that you can resume with another number of them.
+SAVE_STEPS = 20
+
+
+def save(trainer):
+    trainer.save_checkpoint("out/last.tmp", weights_only=False)
+    if trainer.is_global_zero:
+        os.replace("out/last.tmp", "out/last.ckpt")
+    trainer.strategy.barrier()
+
+
+def can_save(trainer, batch_idx):
+    # A checkpoint omits accumulated gradients. After one from an epoch's last batch, Lightning miscounts epochs.
+    return (batch_idx + 1) % trainer.accumulate_grad_batches == 0 and not trainer.is_last_batch
+
+
+class SavePeriodically(L.Callback):
+    def on_train_batch_end(self, trainer, module, outputs, batch, batch_idx):
+        step_in_epoch = batch_idx // trainer.accumulate_grad_batches
+        if can_save(trainer, batch_idx) and step_in_epoch % SAVE_STEPS == 0:
+            save(trainer)
+
+
+class SaveOnSigterm(L.Callback):
+    terminating = False
+
+    def on_train_start(self, trainer, module):
+        # This replaces Lightning's own handler.
+        signal.signal(signal.SIGTERM, lambda *_: setattr(self, "terminating", True))
+
+    def on_train_batch_end(self, trainer, module, outputs, batch, batch_idx):
+        # The signal may have reached only one pod.
+        if can_save(trainer, batch_idx) and trainer.strategy.reduce_boolean_decision(self.terminating, all=False):
+            save(trainer)
+            sys.exit(143)
+
+
+class ResumingSampler(DistributedSampler):
+    """Derives the epoch from the step, and skips the batches that the epoch has consumed."""
+
+    def __init__(self, dataset, trainer, batch_size):
+        super().__init__(dataset, trainer.world_size, trainer.global_rank)
+        self.trainer = trainer
+        self.samples_per_step = batch_size * trainer.accumulate_grad_batches
+
+    def __iter__(self):
+        steps_per_epoch = math.ceil(len(self) / self.samples_per_step)
+        self.epoch, done = divmod(self.trainer.global_step, steps_per_epoch)
+        yield from list(super().__iter__())[done * self.samples_per_step :]
+
+
+class Model(L.LightningModule):
+    def __init__(self):
+        super().__init__()
+        self.layers = nn.Sequential(nn.Linear(16, 64), nn.ReLU(), nn.Linear(64, 1))
+
+    def training_step(self, batch):
+        inputs, targets = batch
+        loss = nn.functional.mse_loss(self.layers(inputs), targets)
+        if self.global_step % 10 == 0:
+            self.print(f"step {self.global_step} loss {loss.item():.3f}")
+        return loss
+
+    def configure_optimizers(self):
+        return torch.optim.AdamW(self.parameters(), lr=0.01)
+
+
+def main():
+    # torchrun sends SIGTERM to a rank's whole process group, which would kill the DataLoader's workers.
+    os.register_at_fork(after_in_child=os.setpgrp)
+
+    torch.manual_seed(0)
+    points = torch.randn(2048, 16)
+    dataset = TensorDataset(points, points.sin().sum(1, keepdim=True))
+    model = Model()
+    trainer = L.Trainer(
+        num_nodes=int(os.environ.get("GROUP_WORLD_SIZE", 1)),
+        devices=int(os.environ.get("LOCAL_WORLD_SIZE", 1)),
+        max_epochs=EPOCHS,
+        callbacks=[SaveOnSigterm(), SavePeriodically()],
+        enable_checkpointing=False,
+        enable_progress_bar=False,
+        logger=False,
+    )
+
+    batch_size = BATCH_SIZE // trainer.world_size
+    sampler = ResumingSampler(dataset, trainer, batch_size)
+    loader = DataLoader(dataset, batch_size, sampler=sampler, num_workers=2, multiprocessing_context="fork")
+    trainer.fit(model, loader, ckpt_path="out/last.ckpt" if os.path.exists("out/last.ckpt") else None)
+
+    save(trainer)
+    if trainer.is_global_zero:
+        torch.save(model.state_dict(), "out/model.pt")
+
+
+if __name__ == "__main__":
+    main()
