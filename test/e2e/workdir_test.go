@@ -266,7 +266,7 @@ func testWorkdirCopy(t *testing.T) {
 	harness.Must(t, os.Remove(large.Name()))
 }
 
-// transformersScript keeps one checkpoint, and resumes only with an argument, as the checkpoint page shows.
+// transformersScript keeps one checkpoint, and resumes only with an argument.
 const transformersScript = `import os, sys, time, torch, transformers
 from transformers.trainer_utils import get_last_checkpoint
 
