@@ -146,3 +146,20 @@ status: {containerStatuses: [{name: node, state: {running: {}}}]}`)
 		t.Error("got false for a training pod whose command the controller has wrapped")
 	}
 }
+
+func TestRemoveDevicePlacement(t *testing.T) {
+	template := decodeYAML[corev1.PodTemplateSpec](t, `
+spec:
+  tolerations: [{key: example.com/spot, operator: Exists}, {key: nvidia.com/gpu, operator: Exists}]
+  containers:
+  - name: node
+    resources: {limits: {example.com/rdma: 1}}`)
+	pod := Helper{Command: "cp"}.newPod(template, nil)
+
+	removeDevicePlacement(&pod.Spec, &template.Spec)
+
+	want := []corev1.Toleration{{Key: "example.com/spot", Operator: corev1.TolerationOpExists}}
+	if diff := cmp.Diff(want, pod.Spec.Tolerations); diff != "" {
+		t.Errorf("unexpected tolerations (-want +got):\n%s", diff)
+	}
+}
