@@ -108,3 +108,15 @@ func TestKueueResourceWarning(t *testing.T) {
 		})
 	}
 }
+
+// The webhook truncates a longer warning, and the advice is at its end.
+func TestRecoveryWarningsAreNotTruncated(t *testing.T) {
+	const maxLength = 256
+	for _, tc := range append(recoveryWarningRules(), recoveryRuntimeWarningRules()...) {
+		for _, warning := range tc.violation.Warnings {
+			if len(warning) > maxLength {
+				t.Errorf("got %d characters, want at most %d: %s", len(warning), maxLength, warning)
+			}
+		}
+	}
+}
