@@ -42,8 +42,10 @@ func TestDebuggingGuide(t *testing.T) {
 	shell := env.NewShell(t)
 	harness.Must(t, errors.Join(os.Mkdir(shell.Path("bin"), 0o755), os.Symlink(env.Binary, shell.Path("bin/trainjob-controller"))))
 	replicas := installWithProcesses(t, shell)
+	// KUBECONFIG can list several files.
+	shell.Write(t, "other-kubeconfig", "{apiVersion: v1, kind: Config}")
 	run := func(t *testing.T, block string) (string, error) {
-		out, err := shell.Try(t, block)
+		out, err := shell.Try(t, "KUBECONFIG=other-kubeconfig:$KUBECONFIG\n"+block)
 		t.Logf("$ %s%s", block, out)
 		return out, err
 	}
