@@ -16,6 +16,10 @@ spec:
       valuesObject:
         image:
           repository: REGISTRY/trainjob-controller
+        runtimes:
+          enabled: true
+        progress:
+          enabled: true
   destination:
     server: https://kubernetes.default.svc
     namespace: trainjob-system
@@ -24,6 +28,9 @@ spec:
       selfHeal: true
       # Pruning a CRD deletes every TrainJob. Protect the CRDs before you enable it.
       prune: false
+    # On the first sync, the runtimes can be rejected until the controller's webhook is ready.
+    retry:
+      limit: 10
     syncOptions:
     - CreateNamespace=true
     - ServerSideApply=true
