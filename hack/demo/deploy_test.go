@@ -56,7 +56,8 @@ func TestBuildAndDeploy(t *testing.T) {
 		}
 	})
 	admin := env.NewShell(t)
-	deploy := prefix + strings.ReplaceAll(harness.Commands(t, "development/releasing.md", "make deploy"), "REGISTRY", registry)
+	deploy := prefix + strings.NewReplacer("REGISTRY", registry, "amd64", runtime.GOARCH).
+		Replace(harness.Commands(t, "getting-started/installation.md", "make deploy"))
 	expectFailure := func(command, want string) {
 		t.Helper()
 		if out, err := admin.Try(t, command); err == nil || !strings.Contains(out, want) {
@@ -126,7 +127,8 @@ func TestBuildAndDeploy(t *testing.T) {
 
 	// Deploying again with an explicit tag pushes that tag and leaves the Deployment unchanged.
 	env.Kubectl(t, "delete", "validatingwebhookconfiguration,mutatingwebhookconfiguration", "trainjob-controller") // Undo the redirect.
-	if out := admin.Run(t, strings.TrimSpace(deploy)+":dev"); !strings.Contains(out, "deployment.apps/trainjob-controller unchanged") {
+	tagged := strings.Replace(deploy, registry+"/trainjob-controller", registry+"/trainjob-controller:dev", 1)
+	if out := admin.Run(t, tagged); !strings.Contains(out, "deployment.apps/trainjob-controller unchanged") {
 		t.Errorf("expected the second make deploy not to change the Deployment:\n%s", out)
 	}
 	expectOutput(t, crane+" digest --full-ref "+registry+"/trainjob-controller:dev", image)

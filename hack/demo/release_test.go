@@ -30,7 +30,7 @@ func TestBuildBinariesAndImages(t *testing.T) {
 
 func TestReproducibleRelease(t *testing.T) {
 	prefix := cloneRepository(t)
-	commands := strings.ReplaceAll(harness.Commands(t, "development/releasing.md", "make release"), "REGISTRY", "registry.example.com")
+	commands := strings.ReplaceAll(harness.Commands(t, "development/releasing.md", "make "), "REGISTRY", "registry.example.com")
 	expectOutput(t, prefix+commands, "The release is reproducible.")
 
 	// Push the images and the chart as the release workflow does.

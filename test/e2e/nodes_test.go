@@ -38,6 +38,13 @@ func prepare() error {
 	if _, err := cluster.Build(ctx, os.Stderr, harness.SourceDir(), string(cluster.Kueue)); err != nil {
 		return err
 	}
+	if !testing.Short() {
+		// TestInstallation pushes images with crane, and cannot download it.
+		crane := exec.CommandContext(ctx, "go", "-C", filepath.Join(harness.SourceDir(), "hack", "tools"), "tool", "-n", "crane")
+		if out, err := crane.CombinedOutput(); err != nil {
+			return fmt.Errorf("failed to build crane: %w\n%s", err, out)
+		}
+	}
 	source, err := previousSource()
 	if err != nil {
 		return fmt.Errorf("failed to get the source of the previous release: %w", err)

@@ -14,8 +14,8 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// The release manifests are generated in the same way as in hack/chart, except for the image name. The pods are simulated
-// and the controller runs as a local process.
+// Building images is too slow for this suite, so the test applies the manifests of make deploy itself. The pods are simulated
+// and the controller runs as a local process. TestInstallation in test/e2e runs the whole page on real nodes.
 func TestClusterQuickstart(t *testing.T) {
 	// Remove anything that earlier tests installed.
 	if out, err := env.TryKubectl(t.Context(), "delete", "-k", harness.ArtifactPath("deploy"), "--ignore-not-found", "--timeout=120s"); err != nil {
@@ -24,31 +24,28 @@ func TestClusterQuickstart(t *testing.T) {
 	shell := env.NewShell(t)
 	shell.AddPlugin(t)
 	shell.Write(t, "kustomization.yaml", "resources: [artifacts/deploy]\ncomponents: [artifacts/deploy/components/progress]\n")
-	shell.Run(t, "kubectl kustomize >install.yaml")
-	shell.Write(t, "runtimes.yaml", env.Kubectl(t, "kustomize", harness.ArtifactPath("runtimes")))
-	if err := env.ServeLogs(t.Context(), func(pod, _ string) string { return pod + " has trained\n" }); err != nil {
-		t.Fatal(err)
-	}
+	shell.Run(t, "kubectl apply -k .\nkubectl -n trainjob-system rollout status deployment/trainjob-controller --timeout=5m")
+	startLocalController(t)
+	// Restart kube-controller-manager, whose garbage collector takes 30 seconds to discover new CRDs.
+	harness.Must(t, env.Cluster.StopComponent(cluster.ControllerManager))
+	harness.Must(t, env.Cluster.StartComponent(t.Context(), cluster.ControllerManager))
+	shell.Run(t, "kubectl apply -k artifacts/runtimes")
+
+	harness.Must(t, env.ServeLogs(t.Context(), func(pod, _ string) string {
+		index, _, _ := strings.Cut(strings.TrimPrefix(pod, "train-node-0-"), "-")
+		return "rank " + index + " of 2\n"
+	}))
 	for _, section := range harness.Guide(t, "getting-started/installation.md") {
 		for i, block := range section.Blocks {
-			shown := section.Output[i]
-			printed, err := shell.Try(t, block)
-			if wantErr := strings.Contains(shown, "is invalid"); wantErr != (err != nil) {
-				t.Fatalf("unexpected result in section %q (error: %v):\n%s\n%s", section.Heading, err, block, printed)
-			}
-			harness.ExpectOutput(t, printed, shown)
+			harness.ExpectOutput(t, shell.Run(t, block), section.Output[i])
 			if t.Failed() {
 				t.Fatalf("failed to run guide section %q", section.Heading)
 			}
-			if strings.Contains(block, "rollout status") {
-				startLocalController(t)
-				// Restart kube-controller-manager, whose garbage collector takes 30 seconds to discover new CRDs.
-				if err := errors.Join(env.Cluster.StopComponent(cluster.ControllerManager),
-					env.Cluster.StartComponent(t.Context(), cluster.ControllerManager)); err != nil {
-					t.Fatal(err)
-				}
-			}
 		}
+	}
+
+	if left := shell.Run(t, "kubectl get -k . --ignore-not-found -o name"); left != "" {
+		t.Errorf("the uninstallation left these objects:\n%s", left)
 	}
 }
 
