@@ -55,6 +55,7 @@ func omittedBeforeTraining(js *jobset.JobSet, finished []string) sets.Set[string
 // omittedAfterTraining returns all replicated jobs but the steps after training, and the servers that those wait for.
 func omittedAfterTraining(js *jobset.JobSet) sets.Set[string] {
 	roles := trainjob.Roles(js)
+	required := trainjob.RequiredJobs(js)
 	servers := sets.New[string]()
 	omitted := sets.New[string]()
 
@@ -67,8 +68,9 @@ func omittedAfterTraining(js *jobset.JobSet) sets.Set[string] {
 		}
 
 		for _, dependency := range rjob.DependsOn {
-			hasFinished := roles[dependency.Name] == trainjob.RoleBefore || roles[dependency.Name] == trainjob.RoleRank
-			if dependency.Status == jobset.DependencyReady && !hasFinished {
+			// Training has finished only once all jobs before and beside it that must complete have.
+			hasFinished := required.Has(dependency.Name) || roles[dependency.Name] == trainjob.RoleRank
+			if !hasFinished {
 				servers.Insert(dependency.Name)
 			}
 		}

@@ -116,7 +116,7 @@ func TestOmitFinishedTraining(t *testing.T) {
 		[]jobset.ReplicatedJob{newJob("feeder"), newJob("proxy"), newJob("board"), newJob("report")},
 		spec.ReplicatedJobs,
 		[]jobset.ReplicatedJob{
-			newJob("convert", on("node", jobset.DependencyComplete), on(model, jobset.DependencyComplete)),
+			newJob("convert", on("node", jobset.DependencyComplete), on(model, jobset.DependencyComplete), on("report", jobset.DependencyReady)),
 			newJob("upload", on("convert", jobset.DependencyComplete), on("proxy", jobset.DependencyReady)),
 		})
 	spec.SuccessPolicy = &jobset.SuccessPolicy{TargetReplicatedJobs: []string{"feeder", "report", "node", "upload"}}
