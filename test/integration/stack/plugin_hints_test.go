@@ -94,6 +94,7 @@ func TestPluginContinueHint(t *testing.T) {
 	env.ExitPod(t, env.WaitForPods(t, p.Namespace, "crashes", 1)[0], 1)
 	start("retries", run.ExpectExit(1).Find(continueFlags)).WaitFor(directory, "Retries:   3")
 	start("instead", p.Start(t, "rerun", "expires").ExpectExit(0).Find(continueFlags)).WaitFor(directory)
+	start("resumed", p.Start(t, "resume", "expires").ExpectExit(1).Find(continueFlags)).WaitFor(directory)
 
 	run = start("conflicts", "")
 	env.ExitPod(t, env.WaitForPods(t, p.Namespace, "conflicts", 1)[0], launch.ExitNotUnpacked)

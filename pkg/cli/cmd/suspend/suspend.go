@@ -13,6 +13,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/cmdutil"
+	"github.com/trainjob/controller/pkg/cli/describe"
 	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -72,8 +73,13 @@ func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client
 	}
 
 	if trainjob.IsFinished(job) {
-		return fmt.Errorf(`TrainJob %s/%s is %s and cannot be %s: use "kubectl trainjob rerun %[2]s %[5]s" to run it again`,
-			job.Namespace, name, trainjob.TerminalState(job), operation, c.Scope())
+		advice := fmt.Sprintf(`use "kubectl trainjob rerun %s %s" to run it again`, name, c.Scope())
+		// A user who tries to resume wants the checkpoints, and rerun usually starts in a new directory.
+		if source := inspect.GetSource(job); source.Workdir != "" {
+			advice = "continue from its files with a new run.\n" + describe.HowToContinue(source)
+		}
+
+		return fmt.Errorf("TrainJob %s/%s is %s and cannot be %s: %s", job.Namespace, name, trainjob.TerminalState(job), operation, advice)
 	}
 	if err := rejectIfKueueManages(ctx, c, job, operation); err != nil {
 		return err
