@@ -138,6 +138,21 @@ func TestCheckpointLaptop(t *testing.T) {
 	})
 }
 
+// TestCheckpointTwoOptimizers resumes a Lightning model whose step advances twice in each batch.
+func TestCheckpointTwoOptimizers(t *testing.T) {
+	skipIfShort(t)
+	skipWithoutFrameworks(t)
+	t.Parallel()
+
+	python := filepath.Join(os.Getenv(testbed.FrameworksEnv), "torch", "bin", "python")
+	cmd := exec.CommandContext(t.Context(), python, "-c", readFile(t, "testdata", "two_optimizers.py"))
+	cmd.Dir = t.TempDir()
+	plugin.WriteFile(t, cmd.Dir, "train.py", readFile(t, harness.ArtifactPath("examples", "checkpoints", "lightning", "train.py")))
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v:\n%s", err, output)
+	}
+}
+
 // TestCheckpointResumeFlag runs the guide's command for a script whose flag fails if there is no checkpoint.
 func TestCheckpointResumeFlag(t *testing.T) {
 	skipIfShort(t)

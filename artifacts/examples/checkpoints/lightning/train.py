@@ -52,17 +52,17 @@ class SaveOnSigterm(L.Callback):
 
 
 class ResumingSampler(DistributedSampler):
-    """Derives the epoch from the step, and skips the batches that the epoch has consumed."""
+    """Derives the epoch from the number of consumed batches, and skips them."""
 
     def __init__(self, dataset, trainer, batch_size):
         super().__init__(dataset, trainer.world_size, trainer.global_rank)
         self.trainer = trainer
-        self.samples_per_step = batch_size * trainer.accumulate_grad_batches
+        self.batch_size = batch_size
 
     def __iter__(self):
-        steps_per_epoch = math.ceil(len(self) / self.samples_per_step)
-        self.epoch, done = divmod(self.trainer.global_step, steps_per_epoch)
-        yield from list(super().__iter__())[done * self.samples_per_step :]
+        consumed = self.trainer.fit_loop.total_batch_idx + 1  # global_step would count the step of each optimizer.
+        self.epoch, done = divmod(consumed, math.ceil(len(self) / self.batch_size))
+        yield from list(super().__iter__())[done * self.batch_size :]
 
 
 class Model(L.LightningModule):
