@@ -8,5 +8,5 @@ import (
 
 // GetSettings returns the settings of a TrainJob's wrapper, and reports whether the run command has created the TrainJob.
 func GetSettings(job *trainer.TrainJob) (Settings, bool) {
-	return ParseWrapper(ptr.Deref(job.Spec.Trainer, trainer.Trainer{}).Command)
+	return parseWrapper(ptr.Deref(job.Spec.Trainer, trainer.Trainer{}).Command)
 }

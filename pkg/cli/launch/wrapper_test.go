@@ -13,14 +13,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestParseWrapper(t *testing.T) {
+func TestparseWrapper(t *testing.T) {
 	want := Settings{Name: "a", Workdir: &Workdir{Claim: "results", Dir: "$(HOME)$$", Named: true}, Requirements: "r.txt", Image: "i"}
-	got, found := ParseWrapper(want.Wrapper())
+	got, found := parseWrapper(want.Wrapper())
 	if !found || got.ID == "" {
 		t.Fatalf("got %+v and %t, want settings with an ID", got, found)
 	}
 
-	if again, _ := ParseWrapper(got.Wrapper()); again.ID == got.ID {
+	if again, _ := parseWrapper(got.Wrapper()); again.ID == got.ID {
 		t.Error("a second command has the same ID")
 	}
 
@@ -29,7 +29,7 @@ func TestParseWrapper(t *testing.T) {
 		t.Errorf("unexpected settings (-want +got):\n%s", diff)
 	}
 
-	if _, found := ParseWrapper([]string{"python3", "train.py", "{}"}); found {
+	if _, found := parseWrapper([]string{"python3", "train.py", "{}"}); found {
 		t.Error("parsed another command")
 	}
 }
