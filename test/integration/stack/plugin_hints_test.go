@@ -96,6 +96,14 @@ func TestPluginContinueHint(t *testing.T) {
 	start("instead", p.Start(t, "rerun", "expires").ExpectExit(0).Find(continueFlags)).WaitFor(directory)
 	start("resumed", p.Start(t, "resume", "expires").ExpectExit(1).Find(continueFlags)).WaitFor(directory)
 
+	run = start("exhausts", "--retries=1")
+	directory = "Directory: " + printedDirectory(run) + " on claim"
+	for attempt := range int32(2) {
+		env.WaitForAttempt(t, p.Namespace, "exhausts", attempt+1)
+		env.ExitPod(t, env.WaitForPods(t, p.Namespace, "exhausts", 1)[0], 1)
+	}
+	start("again", "--retries=1 "+run.ExpectExit(1).Find(continueFlags)).WaitFor(directory, "Retries:   1")
+
 	run = start("conflicts", "")
 	env.ExitPod(t, env.WaitForPods(t, p.Namespace, "conflicts", 1)[0], launch.ExitNotUnpacked)
 	if output := run.ExpectExit(1).Output(); strings.Contains(output, "Repeat your run command") {
