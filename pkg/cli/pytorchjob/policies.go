@@ -136,7 +136,7 @@ func (c *converter) convertScheduling() {
 
 	if !c.isUniform() {
 		c.errs = append(c.errs, field.Forbidden(c.groups[1].path,
-			"may not differ from the Master with gang scheduling; pass --pod-template to use one template for all pods"))
+			"may not differ from the Master with gang scheduling; "+podTemplateHint))
 	}
 
 	c.Runtime.Spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: source}
