@@ -80,6 +80,14 @@ func (c *checker) checkStart(run *jobRun) {
 func (c *checker) checkRecordedSteps(h *history, after *trainer.TrainJob) {
 	old, oldDigests := splitFinishedSteps(h.job)
 	names, digests := splitFinishedSteps(after)
+
+	// The controller retracts the records of an attempt if it learns of an interruption late.
+	for _, name := range old {
+		if run := h.lastRun(name); run != nil && !slices.Contains(names, name) && len(run.attempt.interruptions()) > 0 {
+			run.recorded = false
+		}
+	}
+
 	for _, name := range names {
 		run := h.lastRun(name)
 		if !slices.Contains(old, name) || !reflect.DeepEqual(digests, oldDigests) {
