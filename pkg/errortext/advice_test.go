@@ -41,7 +41,7 @@ func TestSummarizeSkipsAdvice(t *testing.T) {
 	for name, tc := range map[string]struct{ before, want, after string }{
 		"cp":                          {want: "cp: missing file operand", after: "Try 'cp --help' for more information."},
 		"mpirun":                      {want: "mpirun: Error: unknown option", after: "Type 'mpirun --help' for usage."},
-		"pip":                         {want: "ERROR: No matching distribution found for a", after: "\n[notice] A new release of pip is available\n[notice] To update"},
+		"pip":                         {want: "ERROR: No matching distribution found for a", after: "\n[notice] A new release is available\n[notice] To update"},
 		"Hydra":                       {want: "Key 'lr' is not in struct", after: "\nSet the environment variable HYDRA_FULL_ERROR=1 for a complete stack trace."},
 		"nothing but advice":          {want: "See the log for details"},
 		"a table":                     {before: rule + "loss 0.1\n", want: "accuracy 0.9", after: rule},
