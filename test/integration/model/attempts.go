@@ -80,6 +80,8 @@ type jobRun struct {
 	interruptions []*podFault
 	// disruptedPodSucceeded is true if the Job has counted any disrupted pod as succeeded, even one that is not needed.
 	disruptedPodSucceeded bool
+	// succeededAfterDoom is true if the status already showed the attempt as doomed when the Job met its success criteria.
+	succeededAfterDoom bool
 	// podWasRemoved is true if a pod that has succeeded was deleted.
 	podWasRemoved bool
 	// recorded is true once status.finishedSteps has listed the replicated job because of this run.
@@ -233,6 +235,7 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	}
 	if run.succeededAt.IsZero() && hasCondition(job, batchv1.JobSuccessCriteriaMet) {
 		run.succeededAt = time.Now()
+		run.succeededAfterDoom = ptr.Deref(a.history.job.Status.Recovery, trainer.RecoveryStatus{}).Facts.Doomed
 		if evaluation := a.run(evaluatorJob).execution; evaluation != nil {
 			for _, r := range evaluation.ranks {
 				r.notify()

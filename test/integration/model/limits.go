@@ -4,5 +4,6 @@ package model
 const (
 	limitUnfinishedEvaluator = "limit: Training runs again until its evaluator has finished"
 	limitDeletedJob          = "limit: A deleted Job runs again"
+	limitLateStep            = "limit: A step finishes in an attempt that has already failed"
 	limitJobSetWaits         = "limit: JobSet waits for a lost pod"
 )
