@@ -376,6 +376,8 @@ func (c *checker) checkJobSetChild(write change) {
 	case a == nil:
 	case write.resource == jobs && write.verb == "delete" && a.ended:
 		return
+	case write.resource == jobs && write.verb == "delete" && write.before.GetDeletionTimestamp() != nil && c.getChild(jobSets, a.history.job) == nil:
+		return // A lost pod keeps a Job of a deleted TrainJob, whose successor needs that name.
 	case write.resource == jobs && write.verb == "delete" && a.history.everSuspended:
 		if c.hasSucceeded(a) {
 			c.addViolationf("%s was deleted after its training had succeeded", write.key)

@@ -5,5 +5,7 @@ const (
 	limitUnfinishedEvaluator = "limit: Training runs again until its evaluator has finished"
 	limitDeletedJob          = "limit: A deleted Job runs again"
 	limitLateStep            = "limit: A step finishes in an attempt that has already failed"
+	limitDeletedJobSet       = "limit: A deleted JobSet runs again"
+	limitDeletionWaits       = "limit: A foreground deletion waits for a lost pod"
 	limitJobSetWaits         = "limit: JobSet waits for a lost pod"
 )
