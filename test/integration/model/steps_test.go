@@ -316,6 +316,27 @@ func TestEvictionUsesLastRetry(t *testing.T) {
 	}
 }
 
+func TestUploadIsInterruptedBeforeItsJobIsSeen(t *testing.T) {
+	want := completed
+	want.restarts = 1
+
+	runScript(t, fullPipeline, want, func(s *script) {
+		s.startTrainJob(1)
+		s.advanceTo(trainerJob)
+		s.settle()
+
+		resumeJobs := s.stallWatch(jobs)
+		resumeJobSets := s.stallWatch(jobSets)
+		pod := s.advanceTo(uploadJob)
+		pod.injectFault(s.ctx, podDeleted, pod.newReporter())
+		s.exit(pod, 0)
+		resumeJobs()
+		resumeJobSets()
+
+		s.advanceTo("")
+	})
+}
+
 // Without a backoffLimit, the JobSet never fails, because the Job of the side job waits for its lost pod.
 func TestStallBesideFailingSideJob(t *testing.T) {
 	want := result{state: trainer.TrainJobFailed, reason: trainer.FailureNodeLost}
