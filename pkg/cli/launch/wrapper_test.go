@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestparseWrapper(t *testing.T) {
+func TestParseWrapper(t *testing.T) {
 	want := Settings{Name: "a", Workdir: &Workdir{Claim: "results", Dir: "$(HOME)$$", Named: true}, Requirements: "r.txt", Image: "i"}
 	got, found := parseWrapper(want.Wrapper())
 	if !found || got.ID == "" {
