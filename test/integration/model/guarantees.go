@@ -141,6 +141,12 @@ func (c *checker) checkRetry(a *attempt, after *trainer.TrainJob) {
 	got := getOutcome(after)
 	failedByPolicyAt := a.run(trainerJob).failedByPolicyAt
 
+	jobIsGone := c.server.objects[jobKey(after.Name, trainerJob)] == nil
+	if jobIsGone && !failedByPolicyAt.IsZero() && got != failedByPolicy && getLiveUID(c.getChild(jobSets, after)) == "" {
+		c.count(limitDeletedJobSet)
+		failedByPolicyAt = time.Time{}
+	}
+
 	var want string
 	switch {
 	case !a.counted:
