@@ -36,10 +36,8 @@ const (
 	samplesPerEpoch  = 2048
 )
 
-// TestCheckpointEviction evicts a pod of each example once.
+// TestCheckpointEviction evicts a pod of each example once. The examples keep two cores busy, so other tests do not run beside them.
 func TestCheckpointEviction(t *testing.T) {
-	t.Parallel()
-
 	forEachCheckpointExample(t, func(e *checkpointExample) {
 		held := e.request("hold", 1, 50)
 		command := e.runObserved()
