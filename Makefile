@@ -45,12 +45,12 @@ clean: local-down ## Stop the local control plane and remove build output. Keeps
 .PHONY: demo
 demo: ## Follow a TrainJob through a drain and a broken node, on a local control plane with simulated nodes.
 	@echo '== Compiling the demo (about two minutes on the first run)'
-	@CGO_ENABLED=0 go run ./hack/demo
+	@CGO_ENABLED=0 hack/heartbeat.sh go run ./hack/demo
 
 .PHONY: demo-train
 demo-train: ## Run the demo with PyTorch on real nodes. Requires root on Linux.
 	@hack/cluster/check-prereqs.sh
-	@frameworks=$$(hack/cluster/frameworks.sh) && TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 go run ./hack/demo/train
+	@frameworks=$$(hack/cluster/frameworks.sh) && TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 hack/heartbeat.sh go run ./hack/demo/train
 
 ##@ Development
 
@@ -98,7 +98,7 @@ FLAGS :=
 
 .PHONY: local-up
 local-up: ## Start a local control plane with simulated nodes. K8S=pinned builds the newest Kubernetes version.
-	@$(LOCALCLUSTER) up
+	@hack/heartbeat.sh env $(LOCALCLUSTER) up
 
 .PHONY: local-env
 local-env: ## Print the commands that point kubectl at the local control plane and the plugin. Use it as: eval "$(make -s local-env)".
@@ -127,7 +127,7 @@ SKIP :=
 override RUN := $(value RUN)
 export RUN
 ALL_SUITES := unit integration scheduling install harness tools rbac
-TEST := hack/require-tests.sh hack/test.sh
+TEST := hack/heartbeat.sh hack/require-tests.sh hack/test.sh
 
 .PHONY: test
 test: ## Run the unit tests and the integration tests of the main path, or the tests that SUITE and RUN select.
@@ -158,7 +158,7 @@ SHORT ?=
 e2e: ## Run the end-to-end tests on two real nodes on this machine. Requires root on Linux.
 	@hack/cluster/check-prereqs.sh
 	frameworks=$$(hack/cluster/frameworks.sh) || [[ $$? == 3 ]] || exit 1; \
-	TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 hack/require-tests.sh xargs -I PACKAGE \
+	TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 hack/heartbeat.sh hack/require-tests.sh xargs -I PACKAGE \
 	  go test -vet=off $(if $(SHORT),-short) -count $(ROUNDS) -parallel 6 -timeout 3h -v -run '$(RUN)' PACKAGE -real-nodes \
 	  <<<$$'./test/util/nodes\n./test/e2e' && \
 	{ [[ -n $$frameworks ]] || echo "****** No conda client: the scenarios with real frameworks were SKIPPED. Install micromamba, mamba or conda. ******"; }

@@ -21,7 +21,8 @@ found=$(kubectl get --ignore-not-found -o name crd/jobsets.jobset.x-k8s.io valid
 release=$(kubectl get --ignore-not-found clusterrole trainjob-controller -o 'jsonpath={.metadata.annotations.meta\.helm\.sh/release-name}')
 [[ -z $release ]] || fail "Helm release $release manages the controller in context $context: use helm upgrade"
 
-make --no-print-directory image IMAGES='trainjob-controller preflight'
+echo "Building the images. The first build takes several minutes for each platform."
+hack/heartbeat.sh make --silent image IMAGES='trainjob-controller preflight'
 controller=$(hack/push.sh bin/trainjob-controller.tar "$registry/$name:$tag")
 preflight=$(hack/push.sh bin/preflight.tar "$registry/preflight:$tag")
 
