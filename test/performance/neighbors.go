@@ -18,6 +18,7 @@ import (
 // Names of the latency metrics for the noisy neighbor scenario.
 const (
 	latencyDuringBurst     = "new TrainJob during the burst, create to JobSet"
+	latencyShareOfBurst    = latencyDuringBurst + " p99, as a share of the burst's duration"
 	latencyDuringLargeJobs = "new TrainJob alongside oversized TrainJobs, create to JobSet"
 )
 
@@ -89,10 +90,12 @@ func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder 
 	if err := env.observer.waitForAll(ctx, "JobSets of the burst", jobs, jobSetAt); err != nil {
 		return err
 	}
-	recorder.recordDuration("burst: create to the last JobSet", env.observer.latestTime(jobs, jobSetAt).Sub(start))
+	duration := env.observer.latestTime(jobs, jobSetAt).Sub(start)
+	recorder.recordDuration("burst: create to the last JobSet", duration)
 	slices.Sort(delays)
 	recorder.add("burst: TrainJobs measured in other namespaces", "", float64(len(delays)))
 	recorder.recordLatencies(latencyDuringBurst, delays)
+	recorder.add(latencyShareOfBurst, "%", 100*quantile(delays, 0.99).Seconds()/duration.Seconds())
 	return env.verifyChildren(ctx, namespace, jobs, !isPeer(recorder.subjectName))
 }
 

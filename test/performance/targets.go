@@ -17,7 +17,8 @@ var targets = []target{
 	// A snapshot, a JobSet, five statuses and three Events. The bound tolerates occasional conflicts, but not another request.
 	{scenario: "life", metric: lifeRequests, bound: 10.9},
 	{scenario: "scale", metric: peakMemory, bound: 1280 << 20 / 1e6},
-	{scenario: "neighbors", metric: latencyDuringBurst + " max", bound: 1},
+	// Without fair queues, a neighbor would wait for most of the burst.
+	{scenario: "neighbors", metric: latencyShareOfBurst, bound: 2},
 	{scenario: "neighbors", metric: latencyDuringLargeJobs + " max", bound: 5},
 	{scenario: "pods", metric: idleRequests, bound: 0},
 	{scenario: "pods", metric: residentMemory, bound: 500},
