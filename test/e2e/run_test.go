@@ -233,7 +233,7 @@ func testRunRegistry(t *testing.T) {
 // startRegistry runs the CNCF Distribution registry, and returns the name of testbed.DebianImage in it.
 func startRegistry(t *testing.T) string {
 	if _, err := exec.LookPath("docker-registry"); err != nil {
-		t.Skip("install the Debian package docker-registry")
+		t.Skip("docker-registry is not installed: run hack/packages.sh docker-registry")
 	}
 
 	dir := t.TempDir()
