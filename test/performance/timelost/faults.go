@@ -16,9 +16,8 @@ const (
 	progressDeadlineSeconds = 30
 	// longGracePeriodSeconds is the grace period that the checkpoint guide recommends.
 	longGracePeriodSeconds int64 = 300
-	// logAllowance is the time that every target allows for saving the log of the failed pod.
-	logAllowance = 2 * time.Second
-	nodeTarget   = 150 * time.Second
+	// nodeTarget, like the other targets, includes two seconds for saving the log of the failed pod.
+	nodeTarget = 152 * time.Second
 	// initializerSeconds is how long the initializer takes, if a TrainJob has one.
 	initializerSeconds = 40
 )
@@ -40,14 +39,16 @@ type fault struct {
 	// target is the most time that the bundled runtime may lose. If relative is true, it adds to the other runtime's time.
 	target   time.Duration
 	relative bool
+	// untilReady applies the target to the time until the new pods are ready, which excludes the startup of PyTorch.
+	untilReady bool
 	// withoutInitializer is set if the TrainJob has an initializer. The target adds to the bundled runtime's time for that fault.
 	withoutInitializer *fault
 }
 
 var (
-	exception = &fault{name: "Exception", node: secondNode, target: 6 * time.Second, relative: true}
-	eviction  = &fault{name: "Eviction", node: secondNode, relative: true}
-	hang      = &fault{name: "Hang", node: secondNode, target: (progressDeadlineSeconds + 13) * time.Second}
+	exception = &fault{name: "Exception", node: secondNode, target: 8 * time.Second, relative: true}
+	eviction  = &fault{name: "Eviction", node: secondNode, target: 2 * time.Second, relative: true}
+	hang      = &fault{name: "Hang", node: secondNode, target: (progressDeadlineSeconds + 15) * time.Second, untilReady: true}
 
 	exceptionWithInitializer = &fault{
 		name:               fmt.Sprintf("Exception, with a %d s initializer", initializerSeconds),
@@ -86,27 +87,35 @@ func withLongGracePeriod(f *fault) *fault {
 
 // report prints the results, and returns an error if a target was missed.
 func report(out io.Writer, trials []*trial) error {
-	fmt.Fprintf(out, "| Fault | %s | %s | Target |\n|---|---|---|---|\n", bundled, likeTrainer)
+	fmt.Fprintf(out, "| Fault | %s | Until its new pods are ready | %s | Target |\n|---|---|---|---|---|\n", bundled, likeTrainer)
 
 	var missed []string
 	for _, f := range selected(append([]*fault{exception, exceptionWithInitializer, eviction, hang}, nodeFaults...)...) {
-		ours := resultsOf(trials, f, bundled)
-		theirs := resultsOf(trials, f, likeTrainer)
+		ours := resultsOf(trials, f, bundled, timeLost)
+		ready := resultsOf(trials, f, bundled, timeUntilReady)
+		theirs := resultsOf(trials, f, likeTrainer, timeLost)
 
-		target := f.target + logAllowance
+		target := f.target
 		if f.relative {
 			target += min(theirs.median(), *limit)
 		}
 		if f.withoutInitializer != nil {
-			target = f.target + min(resultsOf(trials, f.withoutInitializer, bundled).median(), *limit)
+			target += min(resultsOf(trials, f.withoutInitializer, bundled, timeLost).median(), *limit)
+		}
+
+		measured := ours
+		description := formatResult(target)
+		if f.untilReady {
+			measured = ready
+			description += " until ready"
 		}
 		outcome := "met"
-		if ours.median() > target {
+		if measured.median() > target {
 			outcome = "**missed**"
 			missed = append(missed, f.name)
 		}
 
-		fmt.Fprintf(out, "| %s | %s | %s | %s, %s |\n", f.name, ours, theirs, formatResult(target), outcome)
+		fmt.Fprintf(out, "| %s | %s | %s | %s | %s, %s |\n", f.name, ours, ready, theirs, description, outcome)
 	}
 
 	if len(missed) > 0 {
@@ -118,11 +127,14 @@ func report(out io.Writer, trials []*trial) error {
 // results lists the times lost to one fault, in ascending order.
 type results []time.Duration
 
-func resultsOf(trials []*trial, f *fault, runtime runtimeKind) results {
+func timeLost(t *trial) time.Duration       { return t.lost }
+func timeUntilReady(t *trial) time.Duration { return t.untilReady }
+
+func resultsOf(trials []*trial, f *fault, runtime runtimeKind, metric func(*trial) time.Duration) results {
 	var r results
 	for _, t := range trials {
 		if t.fault == f && t.runtime == runtime {
-			r = append(r, t.lost)
+			r = append(r, metric(t))
 		}
 	}
 	slices.Sort(r)

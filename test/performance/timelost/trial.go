@@ -10,6 +10,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -61,10 +62,16 @@ type trial struct {
 	// victim is the name of the pod with index 1.
 	victim string
 
-	// done is closed once lost or err is set.
+	// readyAt is when the status first reported that the pods of the latest attempt are ready.
+	readyAt atomic.Pointer[time.Time]
+
+	// done is closed once the results or err are set.
 	done chan struct{}
+	// lost is the time from the fault until the next training step.
 	lost time.Duration
-	err  error
+	// untilReady is the time from the fault until the new pods were ready. It equals lost if they never trained.
+	untilReady time.Duration
+	err        error
 }
 
 // String identifies the trial in the log.
@@ -85,8 +92,13 @@ func (b *benchmark) startTrial(ctx context.Context, f *fault, runtime runtimeKin
 		return nil, fmt.Errorf("%s: failed to create the TrainJob: %w", t, err)
 	}
 
+	var restarts int32
 	stopLogging, err := testbed.WatchStatus(ctx, t.env, t.job, func(s *trainer.TrainJobStatus) {
 		log.Printf("%s: %s/%s: %s", t, s.State, s.Reason, s.Message)
+		if s.State == trainer.TrainJobRunning && s.Restarts > restarts {
+			restarts = s.Restarts
+			t.readyAt.Store(new(time.Now()))
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -229,6 +241,11 @@ func (t *trial) measure(ctx context.Context) (bool, error) {
 		t.lost = timedOut
 	default:
 		return false, nil
+	}
+
+	t.untilReady = t.lost
+	if readyAt := t.readyAt.Load(); readyAt != nil && !resumed.IsZero() {
+		t.untilReady = readyAt.Sub(injected)
 	}
 	return true, nil
 }
