@@ -148,6 +148,8 @@ func (l *logOptions) newNoLogsError(c *cluster.Client, job *trainer.TrainJob, po
 		return fmt.Errorf("%s has no pod with index %d: run %s to list its pods", cluster.JobID(job), l.Index, status)
 	case len(pods) == 0 && trainjob.IsFinished(job):
 		return fmt.Errorf("%s has finished and has no pods: run %s for details", cluster.JobID(job), status)
+	case len(pods) == 0 && trainjob.IsSuspended(job):
+		return fmt.Errorf("%s is suspended and has no pods: run %s for details", cluster.JobID(job), status)
 	}
 	return fmt.Errorf("%s has no started containers: run %s for details", cluster.JobID(job), status)
 }
