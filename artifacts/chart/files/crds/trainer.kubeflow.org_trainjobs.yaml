@@ -3884,8 +3884,9 @@ spec:
                       minimum: 0
                       type: integer
                     readyTime:
-                      description: readyTime is when the training pods became ready.
-                        It is unset if they never did.
+                      description: |-
+                        readyTime is when the training pods became ready. It is unset if they never did, or if training had finished
+                        before the attempt ended, as when an upload fails.
                       format: date-time
                       type: string
                     reason:
