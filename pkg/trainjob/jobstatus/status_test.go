@@ -156,11 +156,13 @@ func TestNextState(t *testing.T) {
 
 		"elastic TrainJob at minNodes": {
 			observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(2, 0)},
-			want:     podsReady, message: "At least 2 training pods are ready",
+			want:     podsReady, message: "Enough training pods are ready (at least 2)",
 		},
 		"elastic TrainJob with blocked pods": {
 			observed: Observed{JobSet: waiting, Elastic: elastic, Pods: trainjob.PodSummary{Ready: map[string]int32{"train": 2}, BlockedBy: pod}},
-			want:     "Running/Unschedulable", message: "At least 2 training pods are ready. pod blocker", blocker: pod,
+			want:     "Running/Unschedulable",
+			message:  "Enough training pods are ready (at least 2). pod blocker",
+			blocker:  pod,
 		},
 		"stalled elastic TrainJob with blocked pods": {
 			job: func(job *trainer.TrainJob) { job.Status.Training = &trainer.TrainingStatus{Attempt: 1} },

@@ -216,7 +216,7 @@ func TestScalingBeyondCapacity(t *testing.T) {
 	})
 	harness.Eventually(t, timeout, func() string {
 		if status := env.TrainJob(t, ns, "a").Status; status.State != trainer.TrainJobRunning ||
-			!strings.HasPrefix(status.Message, "At least 2 training pods are ready") {
+			!strings.HasPrefix(status.Message, "Enough training pods are ready (at least 2)") {
 			return fmt.Sprintf("unexpected TrainJob state %s with message %q", status.State, status.Message)
 		}
 		return ""
