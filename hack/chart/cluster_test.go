@@ -114,7 +114,7 @@ func (c *cluster) expectError(t *testing.T, stdin, line, want string) {
 }
 
 // waitForCRDs runs a kubectl wait command. kubectl fails instead of waiting if a new CRD's conditions are still null,
-// so waitForCRDs reruns the command in that case.
+// or if the API server has not cached the CRD yet. As the guide advises, waitForCRDs then reruns the command.
 func (c *cluster) waitForCRDs(t *testing.T, line string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
@@ -122,7 +122,8 @@ func (c *cluster) waitForCRDs(t *testing.T, line string) {
 		if err == nil {
 			return
 		}
-		if !strings.Contains(out, "accessor error") || time.Now().After(deadline) {
+		tooEarly := strings.Contains(out, "accessor error") || strings.Contains(out, "NotFound")
+		if !tooEarly || time.Now().After(deadline) {
 			t.Fatalf("%s failed: %v\n%s", line, err, out)
 		}
 	}
