@@ -69,7 +69,7 @@ func TestLocalControlPlaneCommands(t *testing.T) {
 		_ = syscall.Kill(-controller.Process.Pid, syscall.SIGTERM) // it may have exited already
 		_ = controller.Wait()                                      // make exits with an error after the signal
 	})
-	expectOutput(t, setUp+"kubectl apply -f artifacts/examples/plain.yaml; "+
+	expectOutput(t, setUp+"kubectl apply -f artifacts/examples/plain.yaml; kubectl wait jobset/plain --for=create --timeout=5m; "+
 		"kubectl wait tj/plain --for=condition=Complete --timeout=5m; kubectl get tj plain -o wide", "AllJobsCompleted")
 
 	const page = "development/local-cluster.md"
@@ -79,14 +79,14 @@ func TestLocalControlPlaneCommands(t *testing.T) {
 	expectOutput(t, setUp+"kubectl logs -l jobset.sigs.k8s.io/jobset-name=held", "This pod is simulated")
 
 	elastic := "{ sed 's/held/elastic/; s/torch-distributed/torch-elastic/' hack/demo/held.yaml; echo '  trainer: {numNodes: 1}'; }"
-	expectOutput(t, setUp+elastic+" | kubectl apply -f -; "+
+	expectOutput(t, setUp+elastic+" | kubectl apply -f -; kubectl wait jobset/elastic --for=create --timeout=5m; "+
 		"kubectl wait tj/elastic --for=jsonpath='{.status.state}'=Running --timeout=5m; kubectl scale tj/elastic --replicas=2; "+
 		"kubectl wait tj/elastic --for=jsonpath='{.status.resources.numNodes}'=2 --timeout=5m", "condition met")
 
 	// Gang scheduling must work with K8S=pinned. Otherwise, it must work or be listed as missing.
 	if os.Getenv(cluster.KubernetesEnv) == "pinned" || !strings.Contains(description, "without gang scheduling") {
 		expectOutput(t, setUp+harness.Commands(t, page, "kubectl patch")+
-			"sed 's/held/gang/' hack/demo/held.yaml | kubectl apply -f -; "+
+			"sed 's/held/gang/' hack/demo/held.yaml | kubectl apply -f -; kubectl wait jobset/gang --for=create --timeout=5m; "+
 			"kubectl wait tj/gang --for=jsonpath='{.status.state}'=Running --timeout=5m; kubectl get podgroups -o name", "podgroup.scheduling.k8s.io/gang")
 	}
 

@@ -101,6 +101,7 @@ func testWorkdirExec(t *testing.T) {
 	abandoned := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "abandoned"}, Spec: p.helperPods()[0].Spec}
 	_, err := env.Core.CoreV1().Pods(p.namespace).Create(t.Context(), abandoned, metav1.CreateOptions{})
 	harness.Must(t, err)
+	env.WaitForField(t, p.namespace, "pod/abandoned", `{.status.conditions[?(@.type=="Initialized")].status}`, "True")
 	waitForPhase := func(phase string) {
 		env.Kubectl(t, "-n", p.namespace, "wait", "pod/abandoned", "--for=jsonpath={.status.phase}="+phase, "--timeout="+defaultTimeout.String())
 	}

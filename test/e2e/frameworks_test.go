@@ -128,8 +128,7 @@ func testPartialQuota(t *testing.T) {
 	tr := newTraining(t, "torch-elastic")
 	tr.trainer.NumNodes = ptr.To[int32](3)
 	tr.setEpochs(60)
-	env.Kubectl(t, "-n", tr.namespace, "create", "quota", "two-pods", "--hard=pods=2")
-	env.Kubectl(t, "-n", tr.namespace, "wait", "quota/two-pods", "--for=jsonpath={.status.hard.pods}=2", "--timeout="+defaultTimeout.String())
+	env.NewQuota(t, tr.namespace, "two-pods", "pods=2")
 	tr.submit().expectComplete(2)
 	tr.checkRestarts(0)
 }

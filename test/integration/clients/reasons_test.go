@@ -169,8 +169,7 @@ func TestAllViewsShowTheSameReason(t *testing.T) {
 	server := startHistoryServer(t, t.TempDir())
 	namespace, _ := newSDKClient(t)
 	viewer, editor := viewerToken(t, namespace), "--as=user-of-"+namespace
-	env.Kubectl(t, "-n", namespace, "create", "quota", "devices", "--hard=requests."+rationedResource+"=0")
-	env.Kubectl(t, "-n", namespace, "wait", "quota/devices", "--for=jsonpath={.status.used}")
+	env.NewQuota(t, namespace, "devices", "requests."+rationedResource+"=0")
 	for reason, p := range problems {
 		p.create(t, namespace, reason)
 	}

@@ -59,8 +59,7 @@ func TestPipeline(t *testing.T) {
 	expectStaysReady(t, namespace)
 
 	t.Log("An upload that cannot start is evicted")
-	env.Kubectl(t, "-n", namespace, "create", "quota", "none", "--hard=pods=0")
-	env.Kubectl(t, "-n", namespace, "wait", "quota/none", "--for=jsonpath={.status.hard.pods}=0")
+	env.NewQuota(t, namespace, "none", "pods=0")
 	env.ExitPod(t, upload, 1)
 	exceedPodsReadyTimeout(t, namespace, "WaitForRecovery")
 	env.Kubectl(t, "-n", namespace, "delete", "quota", "none")

@@ -155,8 +155,7 @@ func testRecoveryTimeout(t *testing.T) {
 	waitForWorkload(t, namespace, "a", "PodsReady")
 
 	// The ResourceQuota prevents the Job from replacing the pod.
-	env.Kubectl(t, "-n", namespace, "create", "quota", "none", "--hard=pods=0")
-	env.Kubectl(t, "-n", namespace, "wait", "quota/none", "--for=jsonpath={.status.hard.pods}=0")
+	env.NewQuota(t, namespace, "none", "pods=0")
 	env.Kubectl(t, "-n", namespace, "delete", "pods", "-l", batchv1.JobCompletionIndexAnnotation+"=0", "--wait=false")
 	exceedPodsReadyTimeout(t, namespace, "WaitForRecovery")
 	env.Kubectl(t, "-n", namespace, "delete", "quota", "none")

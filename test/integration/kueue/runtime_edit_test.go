@@ -206,7 +206,7 @@ func TestInitializersAddedWhileWaiting(t *testing.T) {
 	createQueues(t, namespace, "spot")
 	runtime := env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "500m"))
 	env.Kubectl(t, "patch", "clusterqueue", namespace, "--type=merge", "-p", `{"spec":{"stopPolicy":"Hold"}}`)
-	env.Kubectl(t, "wait", "clusterqueue", namespace, `--for=jsonpath={.status.conditions[0].reason}=Stopped`)
+	env.WaitForField(t, "", "clusterqueue/"+namespace, "{.status.conditions[0].reason}", "Stopped")
 	createQueuedTrainJob(t, namespace, "a")
 	env.WaitForSnapshot(t, env.TrainJob(t, namespace, "a"))
 

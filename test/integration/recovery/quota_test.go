@@ -18,8 +18,7 @@ import (
 // setQuota creates the namespace's ResourceQuota, and waits until it is enforced.
 func (f fixture) setQuota(hard string) {
 	f.t.Helper()
-	quota := env.Kubectl(f.t, "-n", f.namespace, "create", "quota", "team", "--hard="+hard, "-o", "name")
-	env.Kubectl(f.t, "-n", f.namespace, "wait", "--for=jsonpath={.status.used}", strings.TrimSpace(quota))
+	env.NewQuota(f.t, f.namespace, "team", hard)
 }
 
 // A quota on a resource rejects every container that does not specify it.

@@ -31,8 +31,26 @@ func (e *Env) TryKubectl(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// kubectlPath returns the path of a kubectl that matches the control plane version. The binary on PATH may
-// be too old: in 1.32, "kubectl wait" sometimes misses objects that were just created.
+// WaitForField polls an object, such as "pod/a", until the JSONPath template prints want. Use it for new objects: unlike
+// "kubectl wait", it does not read the API server's cache, which may not contain them yet.
+func (e *Env) WaitForField(t *testing.T, namespace, object, template, want string) {
+	t.Helper()
+	Eventually(t, Timeout, func() string {
+		if got := e.Kubectl(t, "-n", namespace, "get", object, "-o=jsonpath="+template); got != want {
+			return fmt.Sprintf("%s of %s is %q, want %q", template, object, got, want)
+		}
+		return ""
+	})
+}
+
+// NewQuota creates a ResourceQuota with hard limits such as "pods=2", and waits until the quota controller has processed it.
+func (e *Env) NewQuota(t *testing.T, namespace, name, hard string) {
+	t.Helper()
+	limits := e.Kubectl(t, "-n", namespace, "create", "quota", name, "--hard="+hard, "-o=jsonpath={.spec.hard}")
+	e.WaitForField(t, namespace, "quota/"+name, "{.status.hard}", limits)
+}
+
+// kubectlPath returns the path of the cluster's own kubectl. The binary on PATH may be too old.
 func (e *Env) kubectlPath(ctx context.Context) (string, error) {
 	return e.Cluster.Binaries().Kubectl(ctx, os.Stderr, SourceDir())
 }
