@@ -182,10 +182,6 @@ func TestAllViewsShowTheSameReason(t *testing.T) {
 
 	table := env.Kubectl(t, "-n", namespace, "get", "tj")
 	t.Logf("kubectl get tj:\n%s", table)
-	metrics, err := env.Controller.Get(t.Context(), "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
 	page, err := os.ReadFile(filepath.Join(harness.SourceDir(), "docs", "troubleshooting", "status-reasons.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -196,7 +192,6 @@ func TestAllViewsShowTheSameReason(t *testing.T) {
 		for view, found := range map[string]bool{
 			"kubectl get":              strings.Contains(strings.Join(strings.Fields(table), " "), fmt.Sprintf(" %s %s %s ", name, state, reason)),
 			"the plugin":               strings.Contains(status, fmt.Sprintf("State:     %s (%s)", state, reason)),
-			"the metrics":              strings.Contains(metrics, fmt.Sprintf("trainjobs_by_reason{reason=%q,state=%q} ", reason, state)),
 			"the troubleshooting page": bytes.Contains(page, []byte("`"+reason+"`")),
 		} {
 			if !found {
@@ -206,6 +201,15 @@ func TestAllViewsShowTheSameReason(t *testing.T) {
 		if strings.Contains(status, "cannot read") || strings.Count(status, "exceeded quota") > 1 || !strings.Contains(status, p.event) {
 			t.Errorf("want the cause once, and no permission warning:\n%s", status)
 		}
+		// The metrics and the history come from informer caches, which can lag behind the status.
+		harness.Eventually(t, harness.Timeout, func() string {
+			metrics, err := env.Controller.Get(t.Context(), "/metrics")
+			harness.Must(t, err)
+			if !strings.Contains(metrics, fmt.Sprintf("trainjobs_by_reason{reason=%q,state=%q} ", reason, state)) {
+				return "the metrics do not show the reason " + reason
+			}
+			return ""
+		})
 		harness.Eventually(t, harness.Timeout, func() string {
 			for _, job := range server.list(t, viewer, namespace) {
 				if job.Name == name && job.State == state && job.Reason == reason && job.Message != "" {
