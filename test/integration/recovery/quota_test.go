@@ -15,12 +15,6 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// setQuota creates the namespace's ResourceQuota, and waits until it is enforced.
-func (f fixture) setQuota(hard string) {
-	f.t.Helper()
-	env.NewQuota(f.t, f.namespace, "team", hard)
-}
-
 // A quota on a resource rejects every container that does not specify it.
 func TestAddedContainersSatisfyQuota(t *testing.T) {
 	t.Parallel()
@@ -30,7 +24,7 @@ func TestAddedContainersSatisfyQuota(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newEmptyFixture(t, behavior{})
-			f.setQuota("limits.cpu=8,limits.memory=16Gi,requests.cpu=8,requests.memory=16Gi")
+			env.NewQuota(t, f.namespace, "team", "limits.cpu=8,limits.memory=16Gi,requests.cpu=8,requests.memory=16Gi")
 			env.NewRuntime(t, f.namespace, bundledRuntime(t, name).Spec)
 			env.NewTrainJob(t, f.namespace, jobName, builders.Trainer(trainer.Trainer{
 				Command:          []string{"python", "train.py"},
@@ -51,7 +45,7 @@ func TestAddedContainersSatisfyQuota(t *testing.T) {
 func TestCrashAfterWaitingForQuota(t *testing.T) {
 	t.Parallel()
 	f := newEmptyFixture(t, behavior{})
-	f.setQuota("pods=0")
+	env.NewQuota(t, f.namespace, "team", "pods=0")
 	f.createTrainJob(bundledRuntime(t, torchRuntime))
 	f.waitFor("the quota", func(s *trainer.TrainJobStatus) bool { return s.Reason == trainer.ReasonQuotaExceeded })
 	env.Kubectl(t, "-n", f.namespace, "delete", "quota", "team")
@@ -73,7 +67,7 @@ func TestWaitForQuotaAfterRestart(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, bundledRuntime(t, torchRuntime), withBackoffLimit(0))
 	_, pods := f.waitForAttempt(1)
-	f.setQuota("pods=1")
+	env.NewQuota(t, f.namespace, "team", "pods=1")
 	f.evict(pods[1], exit{code: 143})
 
 	alone := f.waitForPodOf("node", pods...)

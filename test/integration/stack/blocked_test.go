@@ -130,19 +130,7 @@ func expireEvents(t *testing.T, namespace string) {
 func createZeroQuota(name corev1.ResourceName) func(t *testing.T, namespace string) {
 	return func(t *testing.T, namespace string) {
 		t.Helper()
-		must(t, func() error {
-			_, err := env.Core.CoreV1().ResourceQuotas(namespace).Create(t.Context(), &corev1.ResourceQuota{
-				ObjectMeta: metav1.ObjectMeta{Name: "few"},
-				Spec:       corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{name: resource.MustParse("0")}},
-			}, metav1.CreateOptions{})
-			return err
-		})
-		harness.Eventually(t, harness.Timeout, func() string { // all creates are rejected until usage is computed
-			if q, err := env.Core.CoreV1().ResourceQuotas(namespace).Get(t.Context(), "few", metav1.GetOptions{}); err != nil || len(q.Status.Used) == 0 {
-				return "the quota usage is not computed yet"
-			}
-			return ""
-		})
+		env.NewQuota(t, namespace, "few", string(name)+"=0")
 	}
 }
 
