@@ -57,7 +57,7 @@ func (c wallClock) Now() time.Time { return c.WithTicker.Now().Round(0) }
 func (c *Controller) Run(ctx context.Context, workers int) {
 	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), c.enqueueTrainJob)
 	informers.OnChange(ctx, c.Informers.JobSets.Informer(), func(js *jobset.JobSet) {
-		if job := c.Informers.TrainJob(cache.MetaObjectToName(js)); job != nil && shouldDeleteJobSet(job, js) {
+		if job := c.Informers.ManagedTrainJob(cache.MetaObjectToName(js)); job != nil && shouldDeleteJobSet(job, js) {
 			c.deadlineQueue.Add(cache.MetaObjectToName(job))
 		}
 	})

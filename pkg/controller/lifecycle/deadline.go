@@ -20,7 +20,7 @@ import (
 
 // syncDeadline marks a TrainJob as failed when its deadline expires, and then deletes its JobSet.
 func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
-	job := c.Informers.TrainJob(key)
+	job := c.Informers.ManagedTrainJob(key)
 	if job == nil {
 		return 0, nil
 	}

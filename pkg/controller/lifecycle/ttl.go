@@ -18,7 +18,7 @@ import (
 // syncTTL deletes a finished TrainJob whose TTL has expired (KEP-2899). Until then, it returns the remaining time, after which
 // the work queue calls it again.
 func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
-	job := c.Informers.TrainJob(key)
+	job := c.Informers.ManagedTrainJob(key)
 	if job == nil || trainjob.IsBeingDeleted(job) {
 		return 0, nil
 	}
