@@ -24,7 +24,7 @@ import (
 // runQueue runs a queue with one worker and the given keys, in a synctest bubble. The returned
 // function stops the queue and waits for it.
 func runQueue(t *testing.T, m *metrics.Metrics, handler SyncHandler, keys ...string) (stop func()) {
-	queue := NewQueue(metrics.QueueJobSet, &Config{Clock: clock.RealClock{}, Metrics: m, DrainTimeout: 10 * time.Second}, handler)
+	queue := NewQueue(metrics.QueueJobSet, Config{Clock: clock.RealClock{}, Metrics: m, DrainTimeout: 10 * time.Second}, handler)
 	for _, key := range keys {
 		name, _ := cache.ParseObjectName(key)
 		queue.Add(name)
@@ -147,7 +147,7 @@ func TestQueueNamespaceLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		start, started := time.Now(), map[string]time.Duration{}
-		config := &Config{Clock: clock.RealClock{}, Metrics: metrics.New()}
+		config := Config{Clock: clock.RealClock{}, Metrics: metrics.New()}
 		queue := NewQueue(metrics.QueueJobSet, config, func(_ context.Context, key cache.ObjectName) (time.Duration, error) {
 			mu.Lock()
 			started[key.String()] = time.Since(start)

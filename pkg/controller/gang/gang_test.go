@@ -109,7 +109,7 @@ func TestEnsure(t *testing.T) {
 			for request, err := range tc.fail {
 				f.Fail(request, err)
 			}
-			err := NewManager(&f.Config, nil).Ensure(t.Context(), job, podGroup(4, tc.desired...), !tc.keep)
+			err := NewManager(f.Config, nil).Ensure(t.Context(), job, podGroup(4, tc.desired...), !tc.keep)
 			f.ExpectRequests(tc.requests...)
 			switch blocked, ok := errors.AsType[*trainjob.ReasonError](err); {
 			case ok:
@@ -142,7 +142,7 @@ func TestExcludeSucceeded(t *testing.T) {
 	} {
 		ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
 			f.SetLive(tc.group)
-			m, cached := NewManager(&f.Config, nil), fromUnstructured(ct.Live(f, tc.group))
+			m, cached := NewManager(f.Config, nil), fromUnstructured(ct.Live(f, tc.group))
 			f.Must(m.ExcludeSucceeded(t.Context(), cached, tc.succeeded, tc.unscheduled))
 			if tc.want == nil {
 				f.ExpectRequests()
@@ -159,7 +159,7 @@ func TestExcludeSucceeded(t *testing.T) {
 func TestDelete(t *testing.T) {
 	ct.Run(t, "deletes with a UID precondition", func(t *testing.T, f *ct.Fixture) {
 		f.SetLive(podGroup(4))
-		m, cached := NewManager(&f.Config, nil), fromUnstructured(ct.Live(f, podGroup(4)))
+		m, cached := NewManager(f.Config, nil), fromUnstructured(ct.Live(f, podGroup(4)))
 		f.Must(m.Delete(t.Context(), cached))
 		f.Must(m.Delete(t.Context(), cached))
 		f.SetLive(podGroup(4))
@@ -172,7 +172,7 @@ func TestDelete(t *testing.T) {
 func TestList(t *testing.T) {
 	ct.Run(t, "starts an informer on first use", func(t *testing.T, f *ct.Fixture) {
 		enqueued := make(chan cache.ObjectName, 10)
-		m := NewManager(&f.Config, func(key cache.ObjectName) { enqueued <- key })
+		m := NewManager(f.Config, func(key cache.ObjectName) { enqueued <- key })
 		t.Cleanup(m.Wait)
 		list := func() int { return len(m.List(t.Context(), job, []schema.GroupVersionKind{kind})) }
 		f.Set(podGroup(4))
