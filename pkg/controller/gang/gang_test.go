@@ -188,3 +188,9 @@ func TestList(t *testing.T) {
 		ct.Expect(t, "list and watch requests", 2, len(f.Dynamic.Actions()))
 	})
 }
+
+func TestNewManager(t *testing.T) {
+	ct.Run(t, "sets every field", func(t *testing.T, f *ct.Fixture) {
+		ct.ExpectFieldsSet(t, NewManager(f.FullConfig(), func(cache.ObjectName) {}), "mu")
+	})
+}

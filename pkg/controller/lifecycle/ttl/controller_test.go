@@ -114,3 +114,9 @@ func TestSyncTTL(t *testing.T) {
 		})
 	}
 }
+
+func TestNewController(t *testing.T) {
+	runWithFixture(t, "sets every field", func(t *testing.T, f *fixture) {
+		ct.ExpectFieldsSet(t, f.c)
+	})
+}
