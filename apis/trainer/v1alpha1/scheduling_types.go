@@ -2,9 +2,10 @@ package v1alpha1
 
 import corev1 "k8s.io/api/core/v1"
 
+// +kubebuilder:validation:XValidation:rule="!has(self.replicatedJobs) || self.replicatedJobs.size() == 0 || !(has(self.schedulingPolicy) || has(self.schedulingConstraints) || has(self.disruptionMode))",message="replicatedJobs cannot be combined with a top-level schedulingPolicy, schedulingConstraints or disruptionMode: move these fields into the entries",fieldPath=".replicatedJobs"
+
 // Scheduling assigns a TrainJob's pods to kube-scheduler PodGroups (Kubeflow Trainer KEP-3015). If
 // replicatedJobs is unset, a single PodGroup is created for the TrainJob.
-// +kubebuilder:validation:XValidation:rule="!has(self.replicatedJobs) || self.replicatedJobs.size() == 0 || !(has(self.schedulingPolicy) || has(self.schedulingConstraints) || has(self.disruptionMode))",message="replicatedJobs cannot be combined with a top-level schedulingPolicy, schedulingConstraints or disruptionMode: move these fields into the entries",fieldPath=".replicatedJobs"
 type Scheduling struct {
 	PodGroupScheduling `json:",inline"`
 
@@ -16,9 +17,10 @@ type Scheduling struct {
 	ReplicatedJobs []ReplicatedJobScheduling `json:"replicatedJobs,omitempty"`
 }
 
-// ReplicatedJobScheduling defines the PodGroup of one or more replicated jobs.
 // +kubebuilder:validation:XValidation:rule="!has(self.job) || !(has(self.schedulingPolicy) || has(self.schedulingConstraints) || has(self.disruptionMode))",message="job cannot be combined with the entry's schedulingPolicy, schedulingConstraints or disruptionMode: move these fields into job",fieldPath=".job"
 // +kubebuilder:validation:XValidation:rule="!has(self.job) || self.targetReplicatedJobs.size() == 1",message="targetReplicatedJobs must have exactly one target when job is set: add an entry for each replicated job",fieldPath=".targetReplicatedJobs"
+
+// ReplicatedJobScheduling defines the PodGroup of one or more replicated jobs.
 type ReplicatedJobScheduling struct {
 	// targetReplicatedJobs lists the replicated jobs whose pods share the PodGroup. A replicated job can be the target of
 	// only one entry. If a replicated job depends on another one in this list, its pods do not count toward the gang size.
@@ -51,8 +53,9 @@ type JobScheduling struct {
 	ResourceClaims []corev1.PodResourceClaim `json:"resourceClaims,omitempty"`
 }
 
-// PodGroupScheduling holds the settings of one PodGroup.
 // +kubebuilder:validation:XValidation:rule="!(self.?schedulingPolicy.basic.hasValue() && self.?disruptionMode.all.hasValue())",message="disruptionMode.all requires a gang: use schedulingPolicy.gang or disruptionMode.single",fieldPath=".disruptionMode"
+
+// PodGroupScheduling holds the settings of one PodGroup.
 type PodGroupScheduling struct {
 	// schedulingPolicy specifies whether the pods are scheduled together or individually. Defaults to gang.
 	// +optional
@@ -67,8 +70,9 @@ type PodGroupScheduling struct {
 	DisruptionMode *DisruptionMode `json:"disruptionMode,omitempty"`
 }
 
-// SchedulingPolicy selects how the pods of a PodGroup are scheduled.
 // +kubebuilder:validation:XValidation:rule="has(self.gang) != has(self.basic)",message="exactly one policy is required: set either gang or basic"
+
+// SchedulingPolicy selects how the pods of a PodGroup are scheduled.
 type SchedulingPolicy struct {
 	// gang specifies that the pods are scheduled with all-or-nothing semantics. The controller computes the gang size.
 	// +optional
@@ -105,8 +109,9 @@ type TopologyConstraint struct {
 	Key string `json:"key,omitempty"`
 }
 
-// DisruptionMode selects how a disruption, such as preemption, affects a PodGroup.
 // +kubebuilder:validation:XValidation:rule="has(self.all) != has(self.single)",message="exactly one mode is required: set either all or single"
+
+// DisruptionMode selects how a disruption, such as preemption, affects a PodGroup.
 type DisruptionMode struct {
 	// all specifies that the pods can only be disrupted together. It requires the gang policy.
 	// +optional

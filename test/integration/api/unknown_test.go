@@ -79,3 +79,14 @@ func TestRemovedFields(t *testing.T) {
 		})
 	}
 }
+
+// The sample in KEP-3416 has numNodes under torch. The field belongs to mlPolicy.
+func TestTorchNumNodesIsUnknown(t *testing.T) {
+	t.Parallel()
+	runtime := object(t, clusterRuntimes, baseRuntime, `spec: {mlPolicy: {torch: {numNodes: 4}}}`)
+	options := metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}, FieldValidation: metav1.FieldValidationStrict}
+	_, err := env.Dynamic.Resource(clusterRuntimes).Create(t.Context(), runtime, options)
+	if err == nil || !strings.Contains(err.Error(), `unknown field "spec.mlPolicy.torch.numNodes"`) {
+		t.Errorf("got error %v, want an unknown field", err)
+	}
+}

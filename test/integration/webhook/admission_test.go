@@ -170,6 +170,23 @@ func TestKubectlWarnings(t *testing.T) {
 	}
 }
 
+// The CRD rejects this update, so the webhook must restore the deadline first.
+func TestApplyWithoutDeadline(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, builders.TorchSpec())
+	_, err := apply(t, jobYAML(namespace, "a", "  suspend: true\n  activeDeadlineSeconds: 86400\n"))
+	harness.Must(t, err)
+
+	out, err := apply(t, jobYAML(namespace, "a", "  suspend: true\n"))
+	if err != nil || !strings.Contains(out, "Warning: spec.activeDeadlineSeconds: restored to 86400") {
+		t.Errorf("got error %v and output %q, want a warning that the deadline was restored", err, out)
+	}
+	if env.TrainJob(t, namespace, "a").Spec.ActiveDeadlineSeconds == nil {
+		t.Error("the deadline was removed")
+	}
+}
+
 // A stale cache must not cause the webhook to reject a TrainJob when it and its runtime are applied from the same file.
 func TestApplyRuntimeAndTrainJobTogether(t *testing.T) {
 	t.Parallel()

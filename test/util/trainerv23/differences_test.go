@@ -37,7 +37,7 @@ var differences = []intendedDifference{
 		"As in Trainer's webhook, runtime patches can be added or removed only while suspended, " +
 			"and `trainer` and `initializer` cannot be added or removed."},
 	{[]string{"TrainJob.spec.activeDeadlineSeconds"}, "immutable",
-		"The rule moved to the top level, where it can allow the field to be omitted."},
+		"The rule moved to the top level, where it also rejects adding or removing the field."},
 	{[]string{"TrainJob.spec.runtimePatches[].time", "TrainingRuntime.spec.*Time"}, "maxItems minItems pattern",
 		"The date-time format alone accepts lists and timestamps that Go cannot parse. One such object breaks listing for its kind."},
 	{[]string{"TrainJob.spec.backoffLimit"}, "new",

@@ -8,6 +8,7 @@ import (
 	context "context"
 
 	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	applyconfigurationtrainerv1alpha1 "github.com/trainjob/controller/generated/applyconfiguration/trainer/v1alpha1"
 	scheme "github.com/trainjob/controller/generated/clientset/versioned/scheme"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	types "k8s.io/apimachinery/pkg/types"
@@ -31,18 +32,19 @@ type ClusterTrainingRuntimeInterface interface {
 	List(ctx context.Context, opts v1.ListOptions) (*trainerv1alpha1.ClusterTrainingRuntimeList, error)
 	Watch(ctx context.Context, opts v1.ListOptions) (watch.Interface, error)
 	Patch(ctx context.Context, name string, pt types.PatchType, data []byte, opts v1.PatchOptions, subresources ...string) (result *trainerv1alpha1.ClusterTrainingRuntime, err error)
+	Apply(ctx context.Context, clusterTrainingRuntime *applyconfigurationtrainerv1alpha1.ClusterTrainingRuntimeApplyConfiguration, opts v1.ApplyOptions) (result *trainerv1alpha1.ClusterTrainingRuntime, err error)
 	ClusterTrainingRuntimeExpansion
 }
 
 // clusterTrainingRuntimes implements ClusterTrainingRuntimeInterface
 type clusterTrainingRuntimes struct {
-	*gentype.ClientWithList[*trainerv1alpha1.ClusterTrainingRuntime, *trainerv1alpha1.ClusterTrainingRuntimeList]
+	*gentype.ClientWithListAndApply[*trainerv1alpha1.ClusterTrainingRuntime, *trainerv1alpha1.ClusterTrainingRuntimeList, *applyconfigurationtrainerv1alpha1.ClusterTrainingRuntimeApplyConfiguration]
 }
 
 // newClusterTrainingRuntimes returns a ClusterTrainingRuntimes
 func newClusterTrainingRuntimes(c *TrainerV1alpha1Client) *clusterTrainingRuntimes {
 	return &clusterTrainingRuntimes{
-		gentype.NewClientWithList[*trainerv1alpha1.ClusterTrainingRuntime, *trainerv1alpha1.ClusterTrainingRuntimeList](
+		gentype.NewClientWithListAndApply[*trainerv1alpha1.ClusterTrainingRuntime, *trainerv1alpha1.ClusterTrainingRuntimeList, *applyconfigurationtrainerv1alpha1.ClusterTrainingRuntimeApplyConfiguration](
 			"clustertrainingruntimes",
 			c.RESTClient(),
 			scheme.ParameterCodec,

@@ -8,6 +8,7 @@ import (
 	context "context"
 
 	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	applyconfigurationtrainerv1alpha1 "github.com/trainjob/controller/generated/applyconfiguration/trainer/v1alpha1"
 	scheme "github.com/trainjob/controller/generated/clientset/versioned/scheme"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	types "k8s.io/apimachinery/pkg/types"
@@ -31,18 +32,19 @@ type TrainingRuntimeInterface interface {
 	List(ctx context.Context, opts v1.ListOptions) (*trainerv1alpha1.TrainingRuntimeList, error)
 	Watch(ctx context.Context, opts v1.ListOptions) (watch.Interface, error)
 	Patch(ctx context.Context, name string, pt types.PatchType, data []byte, opts v1.PatchOptions, subresources ...string) (result *trainerv1alpha1.TrainingRuntime, err error)
+	Apply(ctx context.Context, trainingRuntime *applyconfigurationtrainerv1alpha1.TrainingRuntimeApplyConfiguration, opts v1.ApplyOptions) (result *trainerv1alpha1.TrainingRuntime, err error)
 	TrainingRuntimeExpansion
 }
 
 // trainingRuntimes implements TrainingRuntimeInterface
 type trainingRuntimes struct {
-	*gentype.ClientWithList[*trainerv1alpha1.TrainingRuntime, *trainerv1alpha1.TrainingRuntimeList]
+	*gentype.ClientWithListAndApply[*trainerv1alpha1.TrainingRuntime, *trainerv1alpha1.TrainingRuntimeList, *applyconfigurationtrainerv1alpha1.TrainingRuntimeApplyConfiguration]
 }
 
 // newTrainingRuntimes returns a TrainingRuntimes
 func newTrainingRuntimes(c *TrainerV1alpha1Client, namespace string) *trainingRuntimes {
 	return &trainingRuntimes{
-		gentype.NewClientWithList[*trainerv1alpha1.TrainingRuntime, *trainerv1alpha1.TrainingRuntimeList](
+		gentype.NewClientWithListAndApply[*trainerv1alpha1.TrainingRuntime, *trainerv1alpha1.TrainingRuntimeList, *applyconfigurationtrainerv1alpha1.TrainingRuntimeApplyConfiguration](
 			"trainingruntimes",
 			c.RESTClient(),
 			scheme.ParameterCodec,

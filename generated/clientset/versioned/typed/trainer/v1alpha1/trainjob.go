@@ -8,6 +8,7 @@ import (
 	context "context"
 
 	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	applyconfigurationtrainerv1alpha1 "github.com/trainjob/controller/generated/applyconfiguration/trainer/v1alpha1"
 	scheme "github.com/trainjob/controller/generated/clientset/versioned/scheme"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	types "k8s.io/apimachinery/pkg/types"
@@ -33,18 +34,21 @@ type TrainJobInterface interface {
 	List(ctx context.Context, opts v1.ListOptions) (*trainerv1alpha1.TrainJobList, error)
 	Watch(ctx context.Context, opts v1.ListOptions) (watch.Interface, error)
 	Patch(ctx context.Context, name string, pt types.PatchType, data []byte, opts v1.PatchOptions, subresources ...string) (result *trainerv1alpha1.TrainJob, err error)
+	Apply(ctx context.Context, trainJob *applyconfigurationtrainerv1alpha1.TrainJobApplyConfiguration, opts v1.ApplyOptions) (result *trainerv1alpha1.TrainJob, err error)
+	// Add a +genclient:noStatus comment above the type to avoid generating ApplyStatus().
+	ApplyStatus(ctx context.Context, trainJob *applyconfigurationtrainerv1alpha1.TrainJobApplyConfiguration, opts v1.ApplyOptions) (result *trainerv1alpha1.TrainJob, err error)
 	TrainJobExpansion
 }
 
 // trainJobs implements TrainJobInterface
 type trainJobs struct {
-	*gentype.ClientWithList[*trainerv1alpha1.TrainJob, *trainerv1alpha1.TrainJobList]
+	*gentype.ClientWithListAndApply[*trainerv1alpha1.TrainJob, *trainerv1alpha1.TrainJobList, *applyconfigurationtrainerv1alpha1.TrainJobApplyConfiguration]
 }
 
 // newTrainJobs returns a TrainJobs
 func newTrainJobs(c *TrainerV1alpha1Client, namespace string) *trainJobs {
 	return &trainJobs{
-		gentype.NewClientWithList[*trainerv1alpha1.TrainJob, *trainerv1alpha1.TrainJobList](
+		gentype.NewClientWithListAndApply[*trainerv1alpha1.TrainJob, *trainerv1alpha1.TrainJobList, *applyconfigurationtrainerv1alpha1.TrainJobApplyConfiguration](
 			"trainjobs",
 			c.RESTClient(),
 			scheme.ParameterCodec,

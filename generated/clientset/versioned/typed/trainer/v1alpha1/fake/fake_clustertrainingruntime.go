@@ -6,19 +6,20 @@ package fake
 
 import (
 	v1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	trainerv1alpha1 "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
+	trainerv1alpha1 "github.com/trainjob/controller/generated/applyconfiguration/trainer/v1alpha1"
+	typedtrainerv1alpha1 "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
 	gentype "k8s.io/client-go/gentype"
 )
 
 // fakeClusterTrainingRuntimes implements ClusterTrainingRuntimeInterface
 type fakeClusterTrainingRuntimes struct {
-	*gentype.FakeClientWithList[*v1alpha1.ClusterTrainingRuntime, *v1alpha1.ClusterTrainingRuntimeList]
+	*gentype.FakeClientWithListAndApply[*v1alpha1.ClusterTrainingRuntime, *v1alpha1.ClusterTrainingRuntimeList, *trainerv1alpha1.ClusterTrainingRuntimeApplyConfiguration]
 	Fake *FakeTrainerV1alpha1
 }
 
-func newFakeClusterTrainingRuntimes(fake *FakeTrainerV1alpha1) trainerv1alpha1.ClusterTrainingRuntimeInterface {
+func newFakeClusterTrainingRuntimes(fake *FakeTrainerV1alpha1) typedtrainerv1alpha1.ClusterTrainingRuntimeInterface {
 	return &fakeClusterTrainingRuntimes{
-		gentype.NewFakeClientWithList[*v1alpha1.ClusterTrainingRuntime, *v1alpha1.ClusterTrainingRuntimeList](
+		gentype.NewFakeClientWithListAndApply[*v1alpha1.ClusterTrainingRuntime, *v1alpha1.ClusterTrainingRuntimeList, *trainerv1alpha1.ClusterTrainingRuntimeApplyConfiguration](
 			fake.Fake,
 			"",
 			v1alpha1.SchemeGroupVersion.WithResource("clustertrainingruntimes"),

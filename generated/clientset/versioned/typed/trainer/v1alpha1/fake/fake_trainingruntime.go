@@ -6,19 +6,20 @@ package fake
 
 import (
 	v1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	trainerv1alpha1 "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
+	trainerv1alpha1 "github.com/trainjob/controller/generated/applyconfiguration/trainer/v1alpha1"
+	typedtrainerv1alpha1 "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
 	gentype "k8s.io/client-go/gentype"
 )
 
 // fakeTrainingRuntimes implements TrainingRuntimeInterface
 type fakeTrainingRuntimes struct {
-	*gentype.FakeClientWithList[*v1alpha1.TrainingRuntime, *v1alpha1.TrainingRuntimeList]
+	*gentype.FakeClientWithListAndApply[*v1alpha1.TrainingRuntime, *v1alpha1.TrainingRuntimeList, *trainerv1alpha1.TrainingRuntimeApplyConfiguration]
 	Fake *FakeTrainerV1alpha1
 }
 
-func newFakeTrainingRuntimes(fake *FakeTrainerV1alpha1, namespace string) trainerv1alpha1.TrainingRuntimeInterface {
+func newFakeTrainingRuntimes(fake *FakeTrainerV1alpha1, namespace string) typedtrainerv1alpha1.TrainingRuntimeInterface {
 	return &fakeTrainingRuntimes{
-		gentype.NewFakeClientWithList[*v1alpha1.TrainingRuntime, *v1alpha1.TrainingRuntimeList](
+		gentype.NewFakeClientWithListAndApply[*v1alpha1.TrainingRuntime, *v1alpha1.TrainingRuntimeList, *trainerv1alpha1.TrainingRuntimeApplyConfiguration](
 			fake.Fake,
 			namespace,
 			v1alpha1.SchemeGroupVersion.WithResource("trainingruntimes"),

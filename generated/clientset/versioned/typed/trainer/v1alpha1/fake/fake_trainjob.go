@@ -6,19 +6,20 @@ package fake
 
 import (
 	v1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	trainerv1alpha1 "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
+	trainerv1alpha1 "github.com/trainjob/controller/generated/applyconfiguration/trainer/v1alpha1"
+	typedtrainerv1alpha1 "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
 	gentype "k8s.io/client-go/gentype"
 )
 
 // fakeTrainJobs implements TrainJobInterface
 type fakeTrainJobs struct {
-	*gentype.FakeClientWithList[*v1alpha1.TrainJob, *v1alpha1.TrainJobList]
+	*gentype.FakeClientWithListAndApply[*v1alpha1.TrainJob, *v1alpha1.TrainJobList, *trainerv1alpha1.TrainJobApplyConfiguration]
 	Fake *FakeTrainerV1alpha1
 }
 
-func newFakeTrainJobs(fake *FakeTrainerV1alpha1, namespace string) trainerv1alpha1.TrainJobInterface {
+func newFakeTrainJobs(fake *FakeTrainerV1alpha1, namespace string) typedtrainerv1alpha1.TrainJobInterface {
 	return &fakeTrainJobs{
-		gentype.NewFakeClientWithList[*v1alpha1.TrainJob, *v1alpha1.TrainJobList](
+		gentype.NewFakeClientWithListAndApply[*v1alpha1.TrainJob, *v1alpha1.TrainJobList, *trainerv1alpha1.TrainJobApplyConfiguration](
 			fake.Fake,
 			namespace,
 			v1alpha1.SchemeGroupVersion.WithResource("trainjobs"),
