@@ -1,14 +1,21 @@
 #!/usr/bin/env bash
-# Runs a test command, and fails if RUN is set and selects no test. go test only prints a warning in that case.
+# Runs a test command, and fails if it skips a whole package, or if RUN is set and selects no test.
+# go test only prints a warning in those cases.
 #
 # Usage: hack/require-tests.sh COMMAND [ARG...]
 set -euo pipefail
 
-if [[ -z ${RUN:-} ]]; then exec "$@"; fi
-
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
 "$@" 2>&1 | tee -i "$output"
+
+if [[ -z ${RUN:-} ]]; then
+  if grep '^ok .*no tests to run' "$output" >&2; then
+    echo "The packages above ran no tests. Check that hack/test.sh sets TRAINJOB_INTEGRATION=1." >&2
+    exit 1
+  fi
+  exit
+fi
 
 # Look for a summary line of go test or of Python's unittest.
 if ! awk '(/^ok / && !/no tests to run/) || /^Ran [1-9]/ { ran = 1 } END { exit !ran }' "$output"; then

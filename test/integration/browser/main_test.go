@@ -16,6 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/history/store"
 	"github.com/trainjob/controller/pkg/history/web"
+	"github.com/trainjob/controller/test/util/optin"
 )
 
 // browser is the Chromium instance that all tests share. Each test opens its own tab.
@@ -24,6 +25,9 @@ var browser context.Context
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
+	if !optin.Enabled() {
+		return optin.SkipPackage()
+	}
 	binary, err := ensureChromium()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
