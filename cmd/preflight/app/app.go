@@ -13,10 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/util/version"
 )
-
-// version is set by the linker.
-var version = "v0.0.0"
 
 // Main runs the command and returns its exit code.
 func Main(args, environ []string, stdout, stderr io.Writer) int {
@@ -26,6 +24,7 @@ func Main(args, environ []string, stdout, stderr io.Writer) int {
 	root := &cobra.Command{
 		Use:               "preflight",
 		Short:             "Check a training pod's GPUs, network and storage before training starts",
+		Version:           version.Get().GitVersion,
 		SilenceUsage:      true,
 		SilenceErrors:     true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
@@ -41,7 +40,9 @@ func Main(args, environ []string, stdout, stderr io.Writer) int {
 		Short:   "Print the version",
 		Example: "  preflight version",
 		Args:    cobra.NoArgs,
-		Run:     func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "preflight version "+version) },
+		Run: func(cmd *cobra.Command, _ []string) {
+			fmt.Fprintln(cmd.OutOrStdout(), "preflight version "+root.Version)
+		},
 	})
 
 	root.SetArgs(args)

@@ -151,6 +151,13 @@ func TestInstall(t *testing.T) {
 	}
 }
 
+func TestVersionFlag(t *testing.T) {
+	var out bytes.Buffer
+	if code := Main([]string{"--version"}, nil, &out, &out); code != 0 || out.String() != "preflight version v0.0.0\n" {
+		t.Errorf("got exit code %d and output %q, want 0 and the version", code, &out)
+	}
+}
+
 func TestFlagDocs(t *testing.T) {
 	flags := pflag.NewFlagSet("run", pflag.ContinueOnError)
 	new(options).addFlags(flags)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/preflight/checks"
 	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/util/version"
 )
 
 const (
@@ -159,7 +160,7 @@ Exit codes:
 			r.Message = err.Error()
 		}
 
-		r.Version = version
+		r.Version = version.Get().GitVersion
 		r.Node = o.Node
 		r.StartTime = start.UTC().Format(time.RFC3339)
 		r.DurationMS = time.Since(start).Milliseconds()
