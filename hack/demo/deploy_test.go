@@ -108,7 +108,7 @@ func TestBuildAndDeploy(t *testing.T) {
 	}
 	kubeconfig, _ := env.NewIdentity(t)
 	controller, err := harness.LaunchController(admin.Path("trainjob-controller"), kubeconfig, admin.Path("controller.log"),
-		harness.WebhookFlags(address)...)
+		append(harness.WebhookFlags(address), harness.LeaseNamespaceFlag)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -90,7 +90,8 @@ func (s *proxiedController) start(t *testing.T) {
 }
 
 func (s *proxiedController) launch() error {
-	c, err := harness.LaunchController(env.Binary, s.kubeconfig, env.LogFile(), "--leader-elect=false", "--webhook=false", "--profiling")
+	c, err := harness.LaunchController(env.Binary, s.kubeconfig, env.LogFile(),
+		"--leader-elect=false", harness.LeaseNamespaceFlag, "--webhook=false", "--profiling")
 	if err == nil {
 		s.running = c
 	}

@@ -108,7 +108,8 @@ func (r *stallTest) startController() {
 	harness.Must(t, err)
 	r.service.SetBackends(r.address)
 	harness.Must(t, r.env.RegisterWebhooks(t.Context(), webhook))
-	r.env.Flags = append(harness.WebhookFlags(webhook), "--leader-elect=false", "--progress-server", "--progress-bind-address="+r.address,
+	r.env.Flags = append(harness.WebhookFlags(webhook), "--leader-elect=false", harness.LeaseNamespaceFlag,
+		"--progress-server", "--progress-bind-address="+r.address,
 		"--progress-url=https://"+r.service.Address(), "--progress-interval="+reportInterval.String())
 	harness.Must(t, r.env.StartController(t.Context()))
 	t.Cleanup(func() {

@@ -18,7 +18,7 @@ import (
 func launchBehindProxy(t *testing.T, proxy *harness.APIProxy, flags ...string) *harness.Controller {
 	t.Helper()
 	kubeconfig, logFile := proxy.Kubeconfig(t, env.ControllerKubeconfig()), filepath.Join(t.TempDir(), "controller.log")
-	c, err := harness.LaunchController(env.Binary, kubeconfig, logFile, append(flags, "--webhook=false")...)
+	c, err := harness.LaunchController(env.Binary, kubeconfig, logFile, append(flags, harness.LeaseNamespaceFlag, "--webhook=false")...)
 	if err != nil {
 		t.Fatal(err)
 	}

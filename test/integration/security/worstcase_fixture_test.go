@@ -60,7 +60,7 @@ func newVictims(t *testing.T) *victims {
 		t.Skip("this test requires /proc, which is only available on Linux")
 	}
 	t.Setenv("KUBE_CACHE_MUTATION_DETECTOR", "false")
-	flags := append(setupWebhooks(t), "--leader-elect=false")
+	flags := append(setupWebhooks(t), "--leader-elect=false", harness.LeaseNamespaceFlag)
 	webAddress, err := harness.FreeAddress()
 	harness.Must(t, err)
 	exempt := func(webhook string) string {
