@@ -1,5 +1,6 @@
 // Command demo follows one TrainJob through a runtime edit, a drain, a broken node and its TTL, on the local control plane with
-// simulated nodes. It exits with status 0 only if the TrainJob behaves as described.
+// simulated nodes. It then shows envInjection and a deadline. It exits with status 0 only if the
+// TrainJobs behave as described.
 package main
 
 import (
@@ -61,6 +62,7 @@ func run(ctx context.Context) (err error) {
 	}
 
 	fmt.Println("\nThe control plane is still running. Stop it with: make local-down")
+	fmt.Println("To run your own TrainJobs on it, continue with docs/getting-started/quickstart.md")
 
 	return nil
 }
@@ -80,6 +82,7 @@ func install(ctx context.Context, c *cluster.Cluster) (*harness.Env, error) {
 	for _, args := range [][]string{
 		{"apply", "--kustomize", harness.ArtifactPath("runtimes")},
 		{"delete", "trainjob", story.TrainJob, "--ignore-not-found", "--cascade=foreground"},
+		deleteExamples("--cascade=foreground"),
 		{"uncordon", "--selector", corev1.LabelHostname},
 	} {
 		if out, err := env.TryKubectl(ctx, args...); err != nil {
@@ -106,8 +109,26 @@ func runWithController(ctx context.Context, env *harness.Env) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := demo.Run(ctx, simulatedTraining{Demo: demo}); err != nil {
+	if err := runSteps(ctx, demo); err != nil {
 		return fmt.Errorf("%w\nsee the controller log in %s", err, logFile)
+	}
+
+	return nil
+}
+
+func runSteps(ctx context.Context, demo *story.Demo) error {
+	if err := demo.Run(ctx, simulatedTraining{Demo: demo}); err != nil {
+		return err
+	}
+	if err := showEnvInjection(ctx, demo); err != nil {
+		return err
+	}
+	if err := showDeadline(ctx, demo); err != nil {
+		return err
+	}
+
+	if out, err := demo.Env.TryKubectl(ctx, deleteExamples("--cascade=background")...); err != nil {
+		return fmt.Errorf("failed to delete the examples: %w: %s", err, out)
 	}
 
 	return nil

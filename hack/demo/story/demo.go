@@ -87,12 +87,13 @@ func (d *Demo) Shell(ctx context.Context, line string) error {
 	return nil
 }
 
-// follow prints each new status reason until done returns true. It returns an error if the TrainJob fails or is deleted.
-func (d *Demo) follow(ctx context.Context, done func(*trainer.TrainJobStatus) bool) (*trainer.TrainJob, error) {
+// Follow prints each new status reason of a TrainJob until done returns true. It returns an error
+// if the TrainJob fails or is deleted before that.
+func (d *Demo) Follow(ctx context.Context, name string, done func(*trainer.TrainJobStatus) bool) (*trainer.TrainJob, error) {
 	var job *trainer.TrainJob
 	printed := sets.New[string]()
 	err := wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, Timeout, true, func(ctx context.Context) (_ bool, err error) {
-		job, err = d.Env.Trainer.TrainerV1alpha1().TrainJobs(Namespace).Get(ctx, TrainJob, metav1.GetOptions{})
+		job, err = d.Env.Trainer.TrainerV1alpha1().TrainJobs(Namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return false, err
 		}
@@ -104,7 +105,7 @@ func (d *Demo) follow(ctx context.Context, done func(*trainer.TrainJobStatus) bo
 				d.Printf("%s: %s", job.Status.State, news)
 			}
 		}
-		if job.Status.State == trainer.TrainJobFailed {
+		if !isDone && job.Status.State == trainer.TrainJobFailed {
 			return false, errors.New("the TrainJob failed")
 		}
 

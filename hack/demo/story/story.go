@@ -51,10 +51,11 @@ func (d *Demo) Run(ctx context.Context, training Training) (err error) {
 	image := pods[0].Spec.Containers[0].Image
 
 	Heading("An administrator changes the runtime's image to %s", brokenImage)
-	if err := d.setRuntimeImage(ctx, brokenImage); err != nil {
+	edit := fmt.Sprintf("kubectl patch clustertrainingruntime %s --type json \\\n    --patch '%s'", Runtime, imagePatch(brokenImage))
+	if err := d.Shell(ctx, edit); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, d.setRuntimeImage(context.WithoutCancel(ctx), image)) }()
+	defer func() { err = errors.Join(err, d.restoreRuntimeImage(context.WithoutCancel(ctx), image)) }()
 
 	pods, err = d.drain(ctx, training, pods[1].Spec.NodeName)
 	if err != nil {
@@ -72,9 +73,15 @@ func (d *Demo) Run(ctx context.Context, training Training) (err error) {
 	return d.finish(ctx, training)
 }
 
-func (d *Demo) setRuntimeImage(ctx context.Context, image string) error {
+// imagePatch returns a JSON patch that sets the image of the runtime.
+func imagePatch(image string) []byte {
 	const path = "/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image"
-	patch := fmt.Appendf(nil, `[{"op": "replace", "path": %q, "value": %q}]`, path, image)
+
+	return fmt.Appendf(nil, `[{"op": "replace", "path": %q, "value": %q}]`, path, image)
+}
+
+func (d *Demo) restoreRuntimeImage(ctx context.Context, image string) error {
+	patch := imagePatch(image)
 	_, err := d.Env.Trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Patch(ctx, Runtime, types.JSONPatchType, patch, metav1.PatchOptions{})
 
 	return err
@@ -116,7 +123,7 @@ func (d *Demo) finish(ctx context.Context, training Training) error {
 		return err
 	}
 	isComplete := func(status *trainer.TrainJobStatus) bool { return status.State == trainer.TrainJobComplete }
-	job, err := d.follow(ctx, isComplete)
+	job, err := d.Follow(ctx, TrainJob, isComplete)
 	if err != nil {
 		return err
 	}
@@ -131,7 +138,7 @@ func (d *Demo) finish(ctx context.Context, training Training) error {
 
 	Heading("The TTL of %d seconds expires", *job.Spec.TTLSecondsAfterFinished)
 	never := func(*trainer.TrainJobStatus) bool { return false }
-	if _, err := d.follow(ctx, never); !apierrors.IsNotFound(err) {
+	if _, err := d.Follow(ctx, TrainJob, never); !apierrors.IsNotFound(err) {
 		return err
 	}
 
@@ -140,7 +147,7 @@ func (d *Demo) finish(ctx context.Context, training Training) error {
 
 // waitForTraining waits until an attempt trains without having used a retry, and returns its pods in the order of their indexes.
 func (d *Demo) waitForTraining(ctx context.Context, training Training, attempt int32) ([]corev1.Pod, error) {
-	job, err := d.follow(ctx, func(status *trainer.TrainJobStatus) bool {
+	job, err := d.Follow(ctx, TrainJob, func(status *trainer.TrainJobStatus) bool {
 		return status.State == trainer.TrainJobRunning && status.Restarts == attempt-1
 	})
 	if err != nil {
