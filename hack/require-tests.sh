@@ -7,7 +7,8 @@ set -euo pipefail
 
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
-"$@" 2>&1 | tee -i "$output"
+# If tee exited on a signal, SIGPIPE would kill the command before it has cleaned up.
+"$@" 2>&1 | (trap '' INT TERM HUP && exec tee "$output")
 
 if [[ -z ${RUN:-} ]]; then
   if grep '^ok .*no tests to run' "$output" >&2; then
