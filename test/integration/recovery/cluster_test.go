@@ -22,6 +22,7 @@ import (
 	batchlisters "k8s.io/client-go/listers/batch/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions"
 	jobsetlisters "sigs.k8s.io/jobset/client-go/listers/jobset/v1alpha2"
 
@@ -262,6 +263,9 @@ func (h *podHistory) record(pod *corev1.Pod, change func(*podRecord)) {
 		return
 	}
 	for _, old := range records {
+		if old.Labels[jobset.JobSetNameKey] == "" {
+			continue // A test has created this pod.
+		}
 		stopped := old.gone || podstatus.IsTerminal(old.Pod) || isLost(old.Pod, pod.CreationTimestamp.Time)
 		if attemptLabel(old.Pod) < attemptLabel(pod) && !stopped {
 			h.overlaps[pod.Namespace] = append(h.overlaps[pod.Namespace], fmt.Sprintf("%s was created before %s stopped", pod.Name, old.Name))

@@ -326,3 +326,24 @@ func TestRestartWithFinalizer(t *testing.T) {
 	f.waitForWarning(controller.EventRestarted, describePod(crashed))
 	expectCounts(t, f.complete(), 1, 1)
 }
+
+// A user deletes the JobSet in the foreground, and one pod cannot be killed.
+func TestJobSetDeletionWaitsForPod(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, bundledRuntime(t, torchRuntime), withBackoffLimit(0))
+	_, pods := f.waitForAttempt(1)
+	stop := ignoreSIGTERM(t, pods[1])
+	env.Kubectl(t, "-n", f.namespace, "delete", "jobset", jobName, "--cascade=foreground", "--wait=false")
+
+	f.waitFor("Pending", func(s *trainer.TrainJobStatus) bool {
+		return s.State == trainer.TrainJobPending && strings.Contains(s.Message, `JobSet "a" and its pods to be deleted`)
+	})
+	status := f.waitFor("the stuck pod", func(s *trainer.TrainJobStatus) bool {
+		return s.Reason == trainer.ReasonPodStuckTerminating && strings.Contains(s.Message, pods[1].Name)
+	})
+	t.Log(status.Message)
+
+	stop()
+	f.waitForAttempt(1)
+	expectCounts(t, f.complete(), 0, 0)
+}

@@ -39,6 +39,8 @@ type shape struct {
 	// alwaysWithLimit and alwaysWithoutLimit list the events that run even if TRAINJOB_LONG is not set.
 	alwaysWithLimit    []*event
 	alwaysWithoutLimit []*event
+	// alwaysScenarios is the same for the scenarios of the guarantees.
+	alwaysScenarios []scenario
 }
 
 // event is a column of TestFailureTable: something that happens to one rank.
@@ -161,6 +163,14 @@ func killedByKubelet(cause podstatus.Cause) func(fixture, *corev1.Pod, exit) {
 func deleteByUser(f fixture, victim *corev1.Pod, e exit) {
 	kubelet.worker(victim).onSIGTERM.Store(&e)
 	harness.Must(f.t, env.Core.CoreV1().Pods(f.namespace).Delete(f.t.Context(), victim.Name, metav1.DeleteOptions{}))
+}
+
+func eventNames() []string {
+	var names []string
+	for _, e := range events {
+		names = append(names, e.name)
+	}
+	return names
 }
 
 func allEventsExcept(excluded ...*event) []*event {

@@ -51,6 +51,20 @@ func Reject(pod *corev1.Pod, cause Cause, now metav1.Time) {
 	pod.Status.Message = cause.Message
 }
 
+// Initialize runs the only init container of a pod, which stays Pending.
+func Initialize(pod *corev1.Pod, now metav1.Time) {
+	initializing := runningStatus(pod.Spec.InitContainers[0], now)
+	initializing.Ready = false
+
+	pod.Status.StartTime = &now
+	pod.Status.InitContainerStatuses = []corev1.ContainerStatus{initializing}
+	for _, c := range pod.Spec.Containers {
+		waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "PodInitializing"}}
+		pod.Status.ContainerStatuses = append(pod.Status.ContainerStatuses, corev1.ContainerStatus{Name: c.Name, Image: c.Image, State: waiting})
+	}
+	UpdateReadiness(pod, now)
+}
+
 // Start makes a pod Running and ready. Its init containers succeed at once, and its sidecars keep running.
 func Start(pod *corev1.Pod, now metav1.Time) {
 	pod.Status.Phase = corev1.PodRunning
@@ -166,11 +180,13 @@ func SetCondition(pod *corev1.Pod, condition corev1.PodCondition, now metav1.Tim
 	pod.Status.Conditions[i] = condition
 }
 
-// Container returns the status of a container, or nil if the pod has not started.
+// Container returns the status of a container or init container, or nil if the pod has not started.
 func Container(pod *corev1.Pod, name string) *corev1.ContainerStatus {
-	for i := range pod.Status.ContainerStatuses {
-		if pod.Status.ContainerStatuses[i].Name == name {
-			return &pod.Status.ContainerStatuses[i]
+	for _, statuses := range [][]corev1.ContainerStatus{pod.Status.ContainerStatuses, pod.Status.InitContainerStatuses} {
+		for i := range statuses {
+			if statuses[i].Name == name {
+				return &statuses[i]
+			}
 		}
 	}
 
