@@ -213,8 +213,8 @@ func (s *simulation) syncJobs(js *jobset.JobSet, status *jobset.JobSetStatus) er
 
 	if *js.Spec.Suspend {
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{Type: string(jobset.JobSetSuspended), Status: metav1.ConditionTrue})
-	} else {
-		meta.RemoveStatusCondition(&status.Conditions, string(jobset.JobSetSuspended))
+	} else if meta.IsStatusConditionTrue(status.Conditions, string(jobset.JobSetSuspended)) {
+		meta.SetStatusCondition(&status.Conditions, metav1.Condition{Type: string(jobset.JobSetSuspended), Status: metav1.ConditionFalse})
 	}
 
 	return nil

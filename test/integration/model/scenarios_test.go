@@ -471,6 +471,15 @@ func TestInterruptedElasticPeerIsNoBlocker(t *testing.T) {
 	})
 }
 
+func TestElasticPodZeroIsNotReady(t *testing.T) {
+	want := result{state: trainer.TrainJobPending, reason: trainer.ReasonContainerNotReady}
+
+	runScript(t, elasticJob, want, func(s *script) {
+		s.startTrainJob(2)
+		s.pod(0).updateStatus(setUnready)
+	})
+}
+
 // The status has recorded the backoffLimit of the first snapshot, so the JobSet must be built with it, whatever the cache shows.
 func TestSnapshotReplacedWithStaleTrainJob(t *testing.T) {
 	settings := settings{outage: outage{Kind: outageUnavailable, End: 10 * time.Second}}
