@@ -10,6 +10,10 @@ var (
 	adviceRegexp = regexp.MustCompile(`(?i)^\s*(?:` +
 		`(?:try|type|see|run|use) .*(?:--help|for (?:more|usage|help|details))|for (?:more|further) (?:information|details|help)|` +
 		`hint:|note:|\[notice\]|set the environment variable )`)
+	// advisedErrorRegexp matches an error of a tool such as pip or git, if only its advice follows:
+	// a line that starts like an instruction, any indented lines, and at most one more line.
+	advisedErrorRegexp = regexp.MustCompile(`(?m)^((?:ERROR|error|fatal): .*)\n+` +
+		`(?:Please|Check|Consider|Use|To|×) .*` + `(?:\n(?:[ \t│╰].*)?)*` + `(?:\n.*)?\z`)
 	// mpiFooterRegexp matches the lines that Open MPI prints after a help message that applies to several processes.
 	mpiFooterRegexp = regexp.MustCompile(`^\d+ total process|sent help message|_base_help_aggregate`)
 	// mpiRuleRegexp matches the horizontal rule before and after each of Open MPI's help messages.
@@ -32,6 +36,16 @@ func trimAdvice(log string) string {
 
 		log = log[:i]
 	}
+}
+
+// advisedError returns the error of a log that ends with a tool's error and its advice, or "".
+func advisedError(log string) string {
+	// The script has continued after the tool, and its next command has failed too.
+	if MentionsError(LastLine(log)) {
+		return ""
+	}
+
+	return LastLine(firstSubmatch(advisedErrorRegexp, log))
 }
 
 // mpiError returns the error of a log that ends with one of Open MPI's help messages, or "". The first sentence of such a

@@ -52,3 +52,40 @@ func TestSummarizeSkipsAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestSummarizeToolErrors(t *testing.T) {
+	const (
+		denied    = "ERROR: Could not install packages due to an OSError: [Errno 13] Permission denied: '/.local'"
+		conflicts = "ERROR: pip's dependency resolver does not currently take into account all the packages that are installed.\n" +
+			"a 1.0 requires b<2, but you have b 2.0 which is incompatible.\nSuccessfully installed b-2.0\n"
+	)
+	for name, tc := range map[string]struct{ before, want, after string }{
+		"pip as another user": {want: denied, after: "\nCheck the permissions.\n\n\n[notice] A new release of pip is available"},
+		"pip without --user":  {want: denied, after: "\nConsider using the `--user` option or check the permissions.\n"},
+		"pip on Debian": {
+			want: "error: externally-managed-environment",
+			after: "\n\n× This environment is externally managed\n╰─> To install Python packages system-wide, try apt install\n" +
+				"    python3-xyz, where xyz is the package you are trying to\n    install.\n    \n" +
+				"    See /usr/share/doc/python3.11/README.venv for more information.\n\nhint: See PEP 668 for the detailed specification.",
+		},
+		"git without access": {
+			before: "fatal: 'nosuch' does not appear to be a git repository\n",
+			want:   "fatal: Could not read from remote repository",
+			after:  ".\n\nPlease make sure you have the correct access rights\nand the repository exists.\n",
+		},
+		"git as another user": {
+			want:  "fatal: detected dubious ownership in repository at '/code'",
+			after: "\nTo add an exception for this directory, call:\n\n\tgit config --global --add safe.directory /code\n",
+		},
+
+		"the next command fails too":           {before: denied + "\nCheck the permissions.\n", want: "sh: 1: torchrun: not found"},
+		"training continues after the advice":  {before: denied + "\nCheck the permissions.\nstep 1\n", want: "step 2"},
+		"training continues after pip's error": {before: conflicts, want: "step 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got := Summarize(tc.before + tc.want + tc.after); got != tc.want {
+				t.Errorf("Summarize() = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
