@@ -2,6 +2,7 @@ package render
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -111,4 +112,26 @@ func formatContainerDiff(before, after *corev1.Container) string {
 		}
 	}
 	return strings.Join(cells, " | ")
+}
+
+// A proxy in any pod keeps its Job from finishing.
+func TestServiceMeshRecipeCoversEveryJob(t *testing.T) {
+	page, err := os.ReadFile("../../docs/admin/platforms.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "## Service meshes")
+	_, block, _ := strings.Cut(section, "```yaml\n")
+	block, _, _ = strings.Cut(block, "```")
+
+	job := trainJob()
+	job.Spec = mustParseYAML[trainer.TrainJob](t, block).Spec
+	var runtime trainer.ClusterTrainingRuntime
+	decodeFile(t, "../../artifacts/runtimes/"+job.Spec.RuntimeRef.Name+".yaml", &runtime)
+
+	for _, rjob := range mustRender(t, job, Runtime{Name: runtime.Name, Spec: runtime.Spec}).JobSet.Spec.ReplicatedJobs {
+		if labels := rjob.Template.Spec.Template.Labels; labels["sidecar.istio.io/inject"] != "false" {
+			t.Errorf("%s: got the pod labels %v, want injection to be disabled", rjob.Name, labels)
+		}
+	}
 }
