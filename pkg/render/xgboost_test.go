@@ -15,6 +15,7 @@ import (
 	"testing/fstest"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -34,6 +35,26 @@ func TestXGBoostWithoutWait(t *testing.T) {
 		if want := job.Spec.Trainer.Command; !slices.Equal(got, want) {
 			t.Errorf("%s: got the command %q, want %q", name, got, want)
 		}
+	}
+}
+
+func TestXGBoostInKatibTrial(t *testing.T) {
+	job := trainJob(withRetries, withTrainer(trainer.Trainer{Command: []string{"echo"}, Args: []string{"--lr=0.1"}, NumNodes: new(int32(2))}))
+	job.OwnerReferences = []metav1.OwnerReference{{APIVersion: "kubeflow.org/v1beta1", Kind: "Trial"}}
+	node := trainerPod(t, mustRender(t, job, torchRuntime(withXGBoost))).Containers[0]
+
+	// Katib's webhook does this to pod 0.
+	node.Args = []string{strings.Join(slices.Concat(node.Command, node.Args), " ") + " && echo completed"}
+	node.Command = []string{"sh", "-c"}
+
+	got := container.Run(t, &node, map[string]string{batchv1.JobCompletionIndexAnnotation: "0"})
+	if want := "--lr=0.1\ncompleted\n"; got != want {
+		t.Errorf("got the output %q, want %q", got, want)
+	}
+
+	job.OwnerReferences[0].APIVersion = "example.com/v1"
+	if got := trainerPod(t, mustRender(t, job, torchRuntime(withXGBoost))).Containers[0].Command; got[0] != "/bin/sh" {
+		t.Errorf("got the command %q for a Trial of another API group, want the wrapper", got)
 	}
 }
 
