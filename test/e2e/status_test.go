@@ -61,9 +61,10 @@ func TestCheckInInitContainer(t *testing.T) {
 	p := newLocalProject(t, "torch-distributed", func(_ *scenario, spec *trainer.TrainingRuntimeSpec) {
 		pod := firstPod(spec)
 		pod.InitContainers = []corev1.Container{{
-			Name:         "check-net",
-			Image:        pod.Containers[0].Image,
-			Command:      []string{"sh", "-c", `echo "checking $PET_MASTER_ADDR"; until [ -e /shared/fault$PET_NODE_RANK ]; do sleep 1; done; exit 1`},
+			Name:  "check-net",
+			Image: pod.Containers[0].Image,
+			Command: []string{"sh", "-c", `echo "checking $PET_MASTER_ADDR"; until [ -e /shared/fault$PET_NODE_RANK ]; do sleep 1; done
+				echo "ValueError: only 7 GPUs"; exit 1`},
 			VolumeMounts: pod.Containers[0].VolumeMounts,
 		}}
 		spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{
@@ -76,6 +77,7 @@ func TestCheckInInitContainer(t *testing.T) {
 	p.user.Start(t, "logs", p.job).ExpectExit(0, "[pod 0 "+line, "[pod 1 "+line)
 
 	plugin.WriteFile(t, p.dir(), "fault1", "")
-	t.Log(run.ExpectExit(1, "Failed: Exit code 1 (pod 1, ", "container check-net)").Output())
+	t.Log(run.ExpectExit(1, "Failed: ValueError: only 7 GPUs (pod 1, ", "container check-net)").Output())
 	p.user.Start(t, "logs", p.job).ExpectExit(0, "[pod 1 "+line)
+	p.user.Start(t, "logs", p.job, "--attempt", "1").ExpectExit(0, "End of the log of ", "checking job-node-0-0.job\nValueError: only 7 GPUs")
 }
