@@ -146,8 +146,51 @@ func TestCopyPodWhereTolerationNeedsGPU(t *testing.T) {
 	startRun(t, user, "--detach").ExpectExit(0)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
 
-	if got := startCopyPod(t, user).Spec.Tolerations; got[0].Key != "spot" {
+	pod := startCopyPod(t, user)
+	if got := pod.Spec.Tolerations; got[0].Key != "spot" {
 		t.Errorf("got tolerations %v, want the one that is not for a device to remain", got)
+	}
+	expectCPURequest(t, pod, "100m")
+
+	limitCPURatio(t, namespace)
+	expectCPURequest(t, startCopyPod(t, user), "1")
+}
+
+func TestCopyPodWithLimitRequestRatio(t *testing.T) {
+	t.Parallel()
+	env.ProvisionVolumes(t)
+	namespace := env.Namespace(t)
+	user := newResearcher(t, namespace, builders.TorchSpec())
+	startRun(t, user, "--detach").ExpectExit(0)
+	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
+	expectCPURequest(t, startCopyPod(t, user), "100m")
+
+	limitCPURatio(t, namespace)
+	pod := startCopyPod(t, user)
+	expectCPURequest(t, pod, "1")
+	if got := pod.Spec.Tolerations; got[0].Key != "nvidia.com/gpu" {
+		t.Errorf("got tolerations %v, want the one for GPU nodes to remain", got)
+	}
+}
+
+// limitCPURatio denies the pods of a namespace whose CPU limit is more than three times their request.
+func limitCPURatio(t *testing.T, namespace string) {
+	t.Helper()
+	env.NewShell(t).Run(t, "kubectl -n "+namespace+` create -f - <<<'{"apiVersion": "v1", "kind": "LimitRange",
+		"metadata": {"name": "ratio"}, "spec": {"limits": [{"type": "Container", "maxLimitRequestRatio": {"cpu": 3}}]}}'`)
+	harness.Eventually(t, harness.Timeout, func() string {
+		out, _ := env.TryKubectl(t.Context(), "-n", namespace, "run", "probe", "--image=none", "--dry-run=server")
+		if !strings.Contains(out, "limit to request ratio") {
+			return "the LimitRange has not taken effect: " + out
+		}
+		return ""
+	})
+}
+
+func expectCPURequest(t *testing.T, pod *corev1.Pod, want string) {
+	t.Helper()
+	if got := pod.Spec.Containers[0].Resources.Requests.Cpu().String(); got != want {
+		t.Errorf("got a request of %s CPUs, want %s", got, want)
 	}
 }
 
