@@ -250,6 +250,36 @@ func TestQuotaAfterRuntimeDeletion(t *testing.T) {
 	waitForWorkload(t, namespace, "a", "Finished")
 }
 
+func TestForegroundDeletionAfterRuntimeDeletion(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
+	createQueuedTrainJob(t, namespace, "a")
+	waitForRunningInPool(t, namespace, "a", "spot", 2)
+
+	env.Kubectl(t, "-n", namespace, "delete", "trainingruntime", harness.RuntimeName)
+	expectDenial := func(patch string) {
+		harness.Eventually(t, harness.Timeout, func() string {
+			out, _ := env.TryKubectl(t.Context(), "-n", namespace, "patch", "trainjob", "a", "--dry-run=server", "--type=merge", "-p", patch)
+			if !strings.Contains(out, "vtrainjob.kb.io") {
+				return "want a denial from Kueue's webhook, as docs/admin/kueue.md describes: " + out
+			}
+			return ""
+		})
+	}
+	expectDenial(harness.SuspendPatch) // Kueue has observed the deletion.
+
+	env.Kubectl(t, "-n", namespace, "delete", "trainjob", "a", "--cascade=foreground", "--wait=false")
+	expectDenial(`{"metadata": {"finalizers": null}}`) // The garbage collector sends the same update.
+
+	env.Kubectl(t, "-n", namespace, "delete", "trainjob", "a", "--wait=false")
+	env.WaitForDeleted(t, namespace, "a")
+	harness.Eventually(t, harness.Timeout, func() string {
+		return env.Kubectl(t, "-n", namespace, "get", "workloads,pods", "-o", "name")
+	})
+}
+
 // The preflight container requests the same GPUs as the training container, so the TrainJob fits in a quota of two GPUs.
 func TestPreflightQuota(t *testing.T) {
 	t.Parallel()
