@@ -109,7 +109,7 @@ spec:
                   - full_finetune_distributed
                   - --config
                   - llama3_2/3B_full
-                  - dataset=torchtune.datasets.instruct_dataset
+                  - dataset=torchtune.datasets.alpaca_dataset
                   - dataset.source=parquet
                   - dataset.data_dir=/workspace/dataset/data
                   - output_dir=/workspace/output

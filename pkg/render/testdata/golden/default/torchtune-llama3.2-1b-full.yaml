@@ -126,6 +126,9 @@ JobSet:
                 - lora_finetune_distributed
                 - --config
                 - llama3_2/1B_lora
+                - dataset=torchtune.datasets.alpaca_dataset
+                - dataset.source=parquet
+                - dataset.data_dir=/workspace/dataset/data
                 - output_dir=/workspace/output
                 - tokenizer.path=/workspace/model/original/tokenizer.model
                 - checkpointer.checkpoint_dir=/workspace/model

@@ -126,6 +126,9 @@ JobSet:
                 - lora_finetune_distributed
                 - --config
                 - qwen2_5/1.5B_lora
+                - dataset=torchtune.datasets.alpaca_dataset
+                - dataset.source=parquet
+                - dataset.data_dir=/workspace/dataset/data
                 - output_dir=/workspace/output
                 - tokenizer.path=/workspace/model/vocab.json
                 - tokenizer.merges_file=/workspace/model/merges.txt

@@ -122,7 +122,7 @@ JobSet:
                 - full_finetune_distributed
                 - --config
                 - qwen2_5/1.5B_full
-                - dataset=torchtune.datasets.instruct_dataset
+                - dataset=torchtune.datasets.alpaca_dataset
                 - dataset.source=parquet
                 - dataset.data_dir=/workspace/dataset/data
                 - output_dir=/workspace/output
