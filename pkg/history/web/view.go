@@ -48,6 +48,7 @@ var templateFuncs = template.FuncMap{
 	"jobURL":          func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
 	"describeFailure": trainjob.DescribeFailure,
 	"failureDetails":  inspect.FailureDetails,
+	"isRelayed":       trainjob.IsRelayed,
 	"wordBreaks":      insertWordBreaks,
 }
 
