@@ -52,6 +52,13 @@ if [[ ! -d $root ]]; then
   # Create the files that the maintainer scripts would have created.
   printf 'root:x:0:0:root:/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\n' >"$work/root/etc/passwd"
   printf 'root:x:0:\nnogroup:x:65534:\n' >"$work/root/etc/group"
+  ln -s mpirun.openmpi "$work/root/usr/bin/mpirun"
+  # Add what the images of the bundled MPI runtimes have: their user, its SSH settings, and the name under which MLX loads MPI.
+  echo 'mpiuser:*:1000:1000::/home/mpiuser:/bin/sh' >>"$work/root/etc/passwd"
+  mkdir -p "$work/root/home/mpiuser"
+  printf 'Port 2222\nHostKey /home/mpiuser/.ssh/id_rsa\nStrictModes no\nPidFile none\n' >"$work/root/home/mpiuser/.sshd_config"
+  printf 'Match localuser mpiuser\n  Port 2222\n' >"$work/root/etc/ssh/ssh_config.d/mpiuser.conf"
+  for library in "$work/root"/usr/lib/*/libmpi.so.40; do ln -s libmpi.so.40 "${library%.40}"; done
   # Host keys are ephemeral, so disable host key checking, as MPI images usually do.
   printf 'Host *\n  StrictHostKeyChecking no\n  UserKnownHostsFile /dev/null\n  LogLevel ERROR\n' >"$work/root/etc/ssh/ssh_config.d/jobs.conf"
   mv "$work/root" "$root"

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/e2e/testbed"
@@ -83,10 +82,14 @@ func testTorchSurvivesDisruptions(t *testing.T) {
 }
 
 func testMPIEvictionAndCrash(t *testing.T) {
-	r := newDefaultRecovery(t, "torch-distributed", useDefaultMPIRuntime)
+	r := newDefaultRecovery(t, "deepspeed-distributed")
+	r.shareWithAllUsers()
+	r.trainer.Env = append(r.trainer.Env,
+		corev1.EnvVar{Name: "MASTER_ADDR", Value: "job-launcher-0-0.job"},
+		corev1.EnvVar{Name: "MASTER_PORT", Value: "29500"},
+	)
 	r.replaceInScript("exec torchrun /tmp/train.py", `cp /tmp/train.py /shared
-exec mpirun.openmpi --allow-run-as-root --bind-to none -x EPOCHS -x OMP_NUM_THREADS -x MASTER_ADDR=job-launcher-0-0.job -x MASTER_PORT=29500 \
-  sh -c 'RANK=$OMPI_COMM_WORLD_RANK WORLD_SIZE=$OMPI_COMM_WORLD_SIZE exec /usr/local/bin/python -u /shared/train.py'`)
+exec mpirun sh -c 'RANK=$OMPI_COMM_WORLD_RANK WORLD_SIZE=$OMPI_COMM_WORLD_SIZE exec python -u /shared/train.py'`)
 	r.start()
 
 	worker := r.mpiWorker()
@@ -107,38 +110,6 @@ exec mpirun.openmpi --allow-run-as-root --bind-to none -x EPOCHS -x OMP_NUM_THRE
 	r.checkRestarts(2)
 	r.checkCountedFailures(1)
 	expectNoRunningPods(r.scenario)
-}
-
-// useDefaultMPIRuntime replaces a PyTorch runtime with the default DeepSpeed runtime, in which the launcher is also a
-// training pod. Only the settings that depend on the image differ from the default.
-func useDefaultMPIRuntime(spec *trainer.TrainingRuntimeSpec) {
-	torchPod := firstPod(spec)
-	*spec = testbed.Runtime("deepspeed-distributed")
-	spec.MLPolicy.MPI.SSHAuthMountPath = new("/root/.ssh")
-	for i := range spec.Template.Spec.ReplicatedJobs {
-		pod := &spec.Template.Spec.ReplicatedJobs[i].Template.Spec.Template.Spec
-		pod.SecurityContext = nil
-		pod.Volumes = slices.Clone(torchPod.Volumes)
-		pod.Containers[0].SecurityContext = nil
-		pod.Containers[0].Image = testbed.DebianImage
-		pod.Containers[0].VolumeMounts = slices.Clone(torchPod.Containers[0].VolumeMounts)
-	}
-	sshd := &firstPod(spec).Containers[0]
-	sshd.Command = firstPod(new(mustParseRuntime(mpiRuntimeYAML))).Containers[0].Command
-	sshd.Args = nil
-	sshd.ReadinessProbe.TCPSocket.Port.IntVal = 22
-}
-
-// mpiWorker returns the running worker pod of an MPI TrainJob.
-func (r *recovery) mpiWorker() *corev1.Pod {
-	r.t.Helper()
-	for _, pod := range r.pods() {
-		if pod.Labels[jobset.ReplicatedJobNameKey] == "node" && pod.DeletionTimestamp == nil && isPodReady(pod) {
-			return &pod
-		}
-	}
-	r.t.Fatal("no running worker found")
-	return nil
 }
 
 func testElasticEvictions(t *testing.T) {

@@ -79,7 +79,7 @@ func (s *scenario) enforceRestricted(spec *trainer.TrainingRuntimeSpec) {
 // createRestrictedRuntime creates a runtime in a restricted namespace, with a shared directory that any user can write to.
 func (s *scenario) createRestrictedRuntime(spec trainer.TrainingRuntimeSpec) {
 	s.mountShared(&spec)
-	harness.Must(s.t, os.Chmod(s.dir(), 0o777))
+	s.shareWithAllUsers()
 	s.enforceRestricted(&spec)
 	env.NewRuntime(s.t, s.namespace, spec)
 }
@@ -130,30 +130,12 @@ func testRestrictedTorch(s *scenario, runtimes map[string]trainer.TrainingRuntim
 }
 
 func testRestrictedMPI(s *scenario, runtimes map[string]trainer.TrainingRuntimeSpec) {
-	// These files give the test image the user and the SSH settings that the runtime requires.
-	files := map[string]string{
-		"/etc/passwd":                "mpiuser:*:1000:1000::/home/mpiuser:/bin/sh\n",
-		"/etc/ssh/ssh_config":        "Port 2222\nStrictHostKeyChecking no\nUserKnownHostsFile /dev/null\n",
-		"/home/mpiuser/.sshd_config": "Port 2222\nHostKey /home/mpiuser/.ssh/id_rsa\nStrictModes no\nPidFile none\n",
-	}
-
-	spec := runtimes["deepspeed-distributed"]
-	for _, rjob := range spec.Template.Spec.ReplicatedJobs {
-		node := &rjob.Template.Spec.Template.Spec.Containers[0]
-		node.Image = testbed.DebianImage
-		for path := range files {
-			node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: "shared", SubPath: filepath.Base(path), MountPath: path})
-		}
-	}
-	s.createRestrictedRuntime(spec)
-	for path, content := range files {
-		harness.Must(s.t, os.WriteFile(filepath.Join(s.dir(), filepath.Base(path)), []byte(content), 0o644))
-	}
+	s.createRestrictedRuntime(withDebianImage(runtimes["deepspeed-distributed"]))
 
 	env.NewTrainJob(s.t, s.namespace, s.job, builders.Trainer(trainer.Trainer{
 		NumNodes:       new(int32(2)),
 		NumProcPerNode: new(int32(2)),
-		Command:        []string{"mpirun.openmpi", "--mca", "pml", "ob1", "--mca", "btl", "tcp,self", "python3", "-c", mpiProgram},
+		Command:        []string{"mpirun", "python3", "-c", mpiProgram},
 	}))
 	expectComplete(s)
 	if got := strings.Join(s.trainingLog(), "\n"); got != "4 processes on 2 hosts" {
