@@ -23,6 +23,9 @@ var coscheduling = scheduler{
 	build: func(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 		timeout := ptr.Deref(getPodGroupPolicy(in.Runtime).Coscheduling.ScheduleTimeoutSeconds, 60)
 		spec := map[string]any{"scheduleTimeoutSeconds": int64(timeout)}
+		// Without minResources, the scheduler preempts other pods even for a gang that can never fit.
+		setMinResources(in, spec)
+
 		return buildPodGroup(in, coschedulingKind, spec, func(pod *metav1.ObjectMeta) {
 			metav1.SetMetaDataLabel(pod, coschedulingLabel, in.JobSet.Name)
 		}), nil
