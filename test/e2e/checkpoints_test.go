@@ -75,12 +75,14 @@ func TestCheckpointTable(t *testing.T) {
 		e.job = "uninterrupted"
 		e.run(slices.Concat(e.flags, []string{"--workdir=results:uninterrupted", "--", "train.py"})...).ExpectExit(0)
 
+		everyRankSaves := e.name == "sharded" || e.name == "transformers"
+
 		// Each kind of interruption has two epochs. No periodic save falls on a held step, because it would hide a missing save.
 		requests := make([][]string, len(interruptions))
 		for i, interruption := range interruptions {
 			endOfEpoch := (2*i + 1) * stepsPerEpoch
 			for rank, step := range []int{endOfEpoch, endOfEpoch + 15} {
-				if interruption.request == "kill" && e.name != "transformers" {
+				if interruption.request == "kill" && !everyRankSaves {
 					rank = 0 // No other rank writes a file.
 				}
 				requests[i] = append(requests[i], e.request(interruption.request, rank, step))
@@ -151,6 +153,23 @@ func TestCheckpointTwoOptimizers(t *testing.T) {
 	}
 }
 
+// TestCheckpointResize resumes the sharded example with twice as many ranks.
+func TestCheckpointResize(t *testing.T) {
+	skipIfShort(t)
+	skipWithoutFrameworks(t)
+	t.Parallel()
+
+	python := filepath.Join(os.Getenv(testbed.FrameworksEnv), "torch", "bin", "python")
+	example := harness.ArtifactPath("examples", "checkpoints", "sharded", "train.py")
+	cmd := exec.CommandContext(t.Context(), python, "-c", readFile(t, "testdata", "resize.py"), example)
+	cmd.Dir = t.TempDir()
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, output)
+	}
+	t.Logf("%s", output)
+}
+
 // TestCheckpointResumeFlag runs the guide's command for a script whose flag fails if there is no checkpoint.
 func TestCheckpointResumeFlag(t *testing.T) {
 	skipIfShort(t)
@@ -189,7 +208,7 @@ type checkpointExample struct {
 func forEachCheckpointExample(t *testing.T, test func(*checkpointExample)) {
 	skipWithoutFrameworks(t)
 
-	for _, name := range []string{"pytorch", "transformers", "lightning"} {
+	for _, name := range []string{"pytorch", "sharded", "transformers", "lightning"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 

@@ -30,6 +30,9 @@ def before_forward(module, args):
 
 
 def after_step(optimizer, *_):
+    if not samples:
+        return  # torch.distributed.checkpoint takes an empty step to create the optimizer's state.
+
     step = int(next(iter(optimizer.state.values()))["step"])
     with open(DIRECTORY / f"steps-{RANK}", "a") as file:
         print(step, *samples, file=file)
@@ -65,9 +68,12 @@ def die_in_next_save(request):
             limit_file_size()
         original(state, target)
 
-    def audit(event, _):
+    def audit(event, args):
         # Lightning writes to the temporary directory, and copies the file only if the claim is another file system.
         if event == "shutil.copyfile":
+            limit_file_size()
+        # torch.distributed.checkpoint opens a rank's file itself.
+        if event == "open" and str(args[0]).endswith(".distcp"):
             limit_file_size()
 
     torch.save = save

@@ -19,6 +19,7 @@ SAVE_STEPS = 20
 
 
 def save(trainer):
+    """Not for sharded models, whose checkpoint is a directory that os.replace cannot replace."""
     trainer.save_checkpoint("out/last.tmp", weights_only=False)
     if trainer.is_global_zero:
         os.replace("out/last.tmp", "out/last.ckpt")

@@ -19,6 +19,7 @@ SAVE_STEPS = 20
 
 
 def save(model, optimizer, step):
+    """Not for sharded models, such as with FSDP: it would save only the shards of rank 0."""
     if dist.get_rank() == 0:
         os.makedirs("out", exist_ok=True)
         torch.save({"model": model.state_dict(), "optimizer": optimizer.state_dict(), "step": step}, "out/last.tmp")
