@@ -26,19 +26,18 @@ spec:
       rank, size = int(os.environ["DMLC_TASK_ID"]), int(os.environ["DMLC_NUM_WORKER"])
       port = int(os.environ["DMLC_TRACKER_PORT"])
 
-      # The first node runs the tracker, which connects the workers to each other.
-      if rank == 0:
-          own_ip = socket.gethostbyname(socket.gethostname())
-          tracker = RabitTracker(n_workers=size, host_ip=own_ip, port=port, sortby="task")
-          tracker.start()
-
-      # The tracker's name resolves only after its pod has started.
+      # The tracker's name resolves only after its pod has started. The address can be IPv4 or IPv6.
       while True:
           try:
-              tracker_ip = socket.gethostbyname(os.environ["DMLC_TRACKER_URI"])
+              tracker_ip = socket.getaddrinfo(os.environ["DMLC_TRACKER_URI"], port)[0][4][0]
               break
           except socket.gaierror:
               time.sleep(1)
+
+      # The first node runs the tracker, which connects the workers to each other.
+      if rank == 0:
+          tracker = RabitTracker(n_workers=size, host_ip=tracker_ip, port=port, sortby="task")
+          tracker.start()
 
       images, labels = load_digits(return_X_y=True)
       train, test = np.split(np.random.default_rng(0).permutation(len(labels)), [1440])
