@@ -61,6 +61,14 @@ func setUp(ctx context.Context) error {
 // training pod.
 func createNamespaceWithNodes(t *testing.T, labels ...map[string]string) string {
 	t.Helper()
+	size := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1"), corev1.ResourceMemory: resource.MustParse("1Gi"),
+		corev1.ResourcePods: resource.MustParse("20")}
+	return createNamespaceWithNodesOfSize(t, size, labels...)
+}
+
+// createNamespaceWithNodesOfSize is like createNamespaceWithNodes, but each node has the given capacity.
+func createNamespaceWithNodesOfSize(t *testing.T, size corev1.ResourceList, labels ...map[string]string) string {
+	t.Helper()
 	ns := env.Namespace(t)
 	for i, extra := range labels {
 		name := fmt.Sprintf("%s-%d", ns, i)
@@ -68,8 +76,6 @@ func createNamespaceWithNodes(t *testing.T, labels ...map[string]string) string 
 		for key, value := range extra {
 			all[key] = value
 		}
-		size := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1"), corev1.ResourceMemory: resource.MustParse("1Gi"),
-			corev1.ResourcePods: resource.MustParse("20")}
 		if err := env.Cluster.AddNode(t.Context(), name, all, size); err != nil {
 			t.Fatal(err)
 		}
