@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -82,5 +83,27 @@ func TestExampleRuntimes(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		expectValid(t, name, ValidateRuntime(&runtime.ObjectMeta, &runtime.Spec))
+	}
+}
+
+// TestMPIGangExample checks that the example differs from the bundled runtime only as its guide says.
+func TestMPIGangExample(t *testing.T) {
+	load := func(dir, file string) *trainer.TrainingRuntimeSpec {
+		var runtime trainer.TrainingRuntime
+		if err := yaml.UnmarshalStrict(readManifests(t, dir)[file+"a"], &runtime); err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+		return &runtime.Spec
+	}
+
+	want := load("runtimes", "deepspeed-distributed.yaml")
+	withVolcano(want)
+	expectWarning(t, reviewRuntime("mpi", *want), "does not start together with its workers")
+
+	launcher := getReplicatedJob(want, "launcher")
+	launcher.DependsOn = nil
+	launcher.Template.Spec.BackoffLimit = new(int32(6))
+	if diff := cmp.Diff(want, load("examples/runtimes", "mpi-gang.yaml")); diff != "" {
+		t.Errorf("mpi-gang.yaml differs from deepspeed-distributed.yaml (-want +got):\n%s", diff)
 	}
 }
