@@ -18,8 +18,6 @@ import (
 func ForKind(kind schema.GroupVersionKind) interface{} {
 	switch kind {
 	// Group=trainer.kubeflow.org, Version=v1alpha1
-	case v1alpha1.SchemeGroupVersion.WithKind("AttemptFacts"):
-		return &trainerv1alpha1.AttemptFactsApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AttemptRecord"):
 		return &trainerv1alpha1.AttemptRecordApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AvoidedNode"):
@@ -34,6 +32,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &trainerv1alpha1.ContainerPatchApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("CoschedulingPodGroupPolicySource"):
 		return &trainerv1alpha1.CoschedulingPodGroupPolicySourceApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("CurrentAttemptStatus"):
+		return &trainerv1alpha1.CurrentAttemptStatusApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DatasetInitializer"):
 		return &trainerv1alpha1.DatasetInitializerApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DisruptionMode"):

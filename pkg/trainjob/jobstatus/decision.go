@@ -52,7 +52,7 @@ func settleRecovery(next *trainer.TrainJobStatus, js *jobset.JobSet, now metav1.
 		history.PreflightRescheduled = false
 	}
 	if next.CompletionTime != nil {
-		history.Facts = trainer.AttemptFacts{}
+		history.CurrentAttempt = trainer.CurrentAttemptStatus{}
 	}
 
 	nextAttemptStarted := js != nil && !trainjob.AttemptEnded(next, js)

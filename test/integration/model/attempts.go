@@ -235,7 +235,7 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	}
 	if run.succeededAt.IsZero() && hasCondition(job, batchv1.JobSuccessCriteriaMet) {
 		run.succeededAt = time.Now()
-		run.succeededAfterDoom = ptr.Deref(a.history.job.Status.Recovery, trainer.RecoveryStatus{}).Facts.Doomed
+		run.succeededAfterDoom = ptr.Deref(a.history.job.Status.Recovery, trainer.RecoveryStatus{}).CurrentAttempt.RequiredPodStopped
 		if evaluation := a.run(evaluatorJob).execution; evaluation != nil {
 			for _, r := range evaluation.ranks {
 				r.notify()

@@ -26,8 +26,8 @@ func TestRepeatedEvictions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, bundledRuntime(t, torchRuntime), withBackoffLimit(0))
 
-	var evictions, shortAttempts int32
-	for shortAttempts < 3 {
+	var evictions, backoffStep int32
+	for backoffStep < 3 {
 		attempt := evictions + 1
 		running, pods := f.waitForAttempt(attempt)
 		victim := pods[attempt%numRanks]
@@ -44,9 +44,9 @@ func TestRepeatedEvictions(t *testing.T) {
 			continue
 		}
 
-		shortAttempts++
-		if shortAttempts > 1 {
-			f.waitForBackoff(evictions, shortAttempts)
+		backoffStep++
+		if backoffStep > 1 {
+			f.waitForBackoff(evictions, backoffStep)
 		}
 	}
 
@@ -191,7 +191,7 @@ func (f fixture) crashAttempt(number int32) *corev1.Pod {
 
 // waitForBackoff waits until the given number of restarts has been decided, and returns the time of the next attempt.
 // It checks that the backoff is the one for the given number of short attempts.
-func (f fixture) waitForBackoff(restarts, shortAttempts int32) time.Time {
+func (f fixture) waitForBackoff(restarts, backoffStep int32) time.Time {
 	f.t.Helper()
 	status := f.waitForFirst("a backoff", func(s *trainer.TrainJobStatus) bool { return s.Restarts == restarts })
 	next := recoveryStatus(status).NextAttemptTime
@@ -200,7 +200,7 @@ func (f fixture) waitForBackoff(restarts, shortAttempts int32) time.Time {
 			status.State, status.Reason, next, status.Conditions)
 	}
 	// The backoff starts with the decision to restart, which waits for the JobSet and can be long after the failure.
-	backoff := 10 * time.Second << (shortAttempts - 2)
+	backoff := 10 * time.Second << (backoffStep - 2)
 	if start := next.Add(-backoff); start.Before(status.LastTransitionTime.Time) || start.After(time.Now()) {
 		f.t.Errorf("got next attempt time %v, want %v after a time between %v and now", next, backoff, status.LastTransitionTime)
 	}

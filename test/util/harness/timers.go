@@ -46,7 +46,7 @@ func (e *Env) ExpireTTL(t *testing.T, namespace, name string) time.Time {
 // LengthenNextBackoff gives a TrainJob a history of failures. If its current attempt fails within a minute, the backoff is five minutes.
 func (e *Env) LengthenNextBackoff(t *testing.T, namespace, name string) {
 	t.Helper()
-	patch := []byte(`{"status":{"recovery":{"shortAttempts":9}}}`)
+	patch := []byte(`{"status":{"recovery":{"backoffStep":9}}}`)
 	_, err := e.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
 	Must(t, err)
 }
@@ -54,7 +54,7 @@ func (e *Env) LengthenNextBackoff(t *testing.T, namespace, name string) {
 // SkipNextBackoff makes a TrainJob restart at once after its next failure.
 func (e *Env) SkipNextBackoff(t *testing.T, namespace, name string) {
 	t.Helper()
-	patch := []byte(`{"status":{"recovery":{"shortAttempts":null}}}`)
+	patch := []byte(`{"status":{"recovery":{"backoffStep":null}}}`)
 	_, err := e.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
 	Must(t, err)
 }

@@ -11,7 +11,9 @@ import (
 // RecoveryStatusApplyConfiguration represents a declarative configuration of the RecoveryStatus type for use
 // with apply.
 //
-// RecoveryStatus holds the history that determines how the controller handles the next failure.
+// RecoveryStatus determines how the controller handles the next failure. Clients can rely on
+// countedFailures, nextAttemptTime and nodes. The other fields are the controller's internal
+// bookkeeping, and can change in any release.
 type RecoveryStatusApplyConfiguration struct {
 	// countedFailures is the number of failed attempts that count toward backoffLimit.
 	CountedFailures *int32 `json:"countedFailures,omitempty"`
@@ -20,16 +22,18 @@ type RecoveryStatusApplyConfiguration struct {
 	// nodes lists the Kubernetes nodes on which attempts have failed, oldest first. The TrainJob's pods cannot use the excluded
 	// nodes, and prefer not to use the last three of the others.
 	Nodes []AvoidedNodeApplyConfiguration `json:"nodes,omitempty"`
-	// shortAttempts is the number of attempts that have failed since an attempt last ran for ten minutes, excluding
-	// disruptions after the first minute. It determines the backoff.
-	ShortAttempts *int32 `json:"shortAttempts,omitempty"`
-	// excusedAttempts is the number of recent attempts that were not counted because of a deleted pod, a node fault or a
-	// suspected disruption. After 16, such attempts count toward backoffLimit.
-	ExcusedAttempts *int32 `json:"excusedAttempts,omitempty"`
-	// preflightRescheduled is true if a preflight check has caused a restart since the training pods were last ready.
+	// backoffStep is internal. It determines the backoff, and is the number of attempts that have
+	// failed since an attempt last ran for ten minutes, excluding disruptions after the first minute.
+	BackoffStep *int32 `json:"backoffStep,omitempty"`
+	// toleratedFailures is internal. It is the number of recent attempts that were not counted
+	// because of a deleted pod, a node fault or a suspected disruption. After 16, such attempts count
+	// toward backoffLimit.
+	ToleratedFailures *int32 `json:"toleratedFailures,omitempty"`
+	// preflightRescheduled is internal. It is true if a preflight check has caused a restart since
+	// the training pods were last ready.
 	PreflightRescheduled *bool `json:"preflightRescheduled,omitempty"`
-	// facts holds what has happened to the pods of the current attempt.
-	Facts *AttemptFactsApplyConfiguration `json:"facts,omitempty"`
+	// currentAttempt is internal. It holds what has happened to the pods of the current attempt.
+	CurrentAttempt *CurrentAttemptStatusApplyConfiguration `json:"currentAttempt,omitempty"`
 }
 
 // RecoveryStatusApplyConfiguration constructs a declarative configuration of the RecoveryStatus type for use with
@@ -67,19 +71,19 @@ func (b *RecoveryStatusApplyConfiguration) WithNodes(values ...*AvoidedNodeApply
 	return b
 }
 
-// WithShortAttempts sets the ShortAttempts field in the declarative configuration to the given value
+// WithBackoffStep sets the BackoffStep field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the ShortAttempts field is set to the value of the last call.
-func (b *RecoveryStatusApplyConfiguration) WithShortAttempts(value int32) *RecoveryStatusApplyConfiguration {
-	b.ShortAttempts = &value
+// If called multiple times, the BackoffStep field is set to the value of the last call.
+func (b *RecoveryStatusApplyConfiguration) WithBackoffStep(value int32) *RecoveryStatusApplyConfiguration {
+	b.BackoffStep = &value
 	return b
 }
 
-// WithExcusedAttempts sets the ExcusedAttempts field in the declarative configuration to the given value
+// WithToleratedFailures sets the ToleratedFailures field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the ExcusedAttempts field is set to the value of the last call.
-func (b *RecoveryStatusApplyConfiguration) WithExcusedAttempts(value int32) *RecoveryStatusApplyConfiguration {
-	b.ExcusedAttempts = &value
+// If called multiple times, the ToleratedFailures field is set to the value of the last call.
+func (b *RecoveryStatusApplyConfiguration) WithToleratedFailures(value int32) *RecoveryStatusApplyConfiguration {
+	b.ToleratedFailures = &value
 	return b
 }
 
@@ -91,10 +95,10 @@ func (b *RecoveryStatusApplyConfiguration) WithPreflightRescheduled(value bool) 
 	return b
 }
 
-// WithFacts sets the Facts field in the declarative configuration to the given value
+// WithCurrentAttempt sets the CurrentAttempt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Facts field is set to the value of the last call.
-func (b *RecoveryStatusApplyConfiguration) WithFacts(value *AttemptFactsApplyConfiguration) *RecoveryStatusApplyConfiguration {
-	b.Facts = value
+// If called multiple times, the CurrentAttempt field is set to the value of the last call.
+func (b *RecoveryStatusApplyConfiguration) WithCurrentAttempt(value *CurrentAttemptStatusApplyConfiguration) *RecoveryStatusApplyConfiguration {
+	b.CurrentAttempt = value
 	return b
 }

@@ -8,13 +8,14 @@ import (
 	types "k8s.io/apimachinery/pkg/types"
 )
 
-// AttemptFactsApplyConfiguration represents a declarative configuration of the AttemptFacts type for use
+// CurrentAttemptStatusApplyConfiguration represents a declarative configuration of the CurrentAttemptStatus type for use
 // with apply.
 //
-// AttemptFacts determine whether an attempt has ended, and whether it counts toward backoffLimit. They outlast the pods
-// that showed them, and only change from false to true. What is known only at the end of an attempt, such as a lost pod,
+// CurrentAttemptStatus is internal bookkeeping that determines whether an attempt has ended, and
+// whether it counts toward backoffLimit. Its fields outlast the pods that caused them to be set, and
+// only change from false to true. What is known only at the end of an attempt, such as a lost pod,
 // is not stored here.
-type AttemptFactsApplyConfiguration struct {
+type CurrentAttemptStatusApplyConfiguration struct {
 	// jobSetUID is the UID of the attempt's JobSet.
 	JobSetUID *types.UID `json:"jobSetUID,omitempty"`
 	// attempt is the number of the attempt, starting at 1.
@@ -28,22 +29,23 @@ type AttemptFactsApplyConfiguration struct {
 	// ownError is true if a pod had an error that a missing peer cannot cause, such as an out-of-memory kill. An error
 	// that only a log shows does not set it.
 	OwnError *bool `json:"ownError,omitempty"`
-	// suspected is true if a training pod failed after waiting at least a minute for another one to start.
-	Suspected *bool `json:"suspected,omitempty"`
-	// doomed is true if the attempt cannot succeed, because a pod that it needs was stopped.
-	Doomed *bool `json:"doomed,omitempty"`
+	// peerNotStarted is true if a training pod failed after waiting at least a minute for another one to start.
+	PeerNotStarted *bool `json:"peerNotStarted,omitempty"`
+	// requiredPodStopped is true if the attempt cannot succeed, because a pod that it needs was
+	// stopped. An ordinary crash does not set it, except in index 0 of an elastic TrainJob.
+	RequiredPodStopped *bool `json:"requiredPodStopped,omitempty"`
 }
 
-// AttemptFactsApplyConfiguration constructs a declarative configuration of the AttemptFacts type for use with
+// CurrentAttemptStatusApplyConfiguration constructs a declarative configuration of the CurrentAttemptStatus type for use with
 // apply.
-func AttemptFacts() *AttemptFactsApplyConfiguration {
-	return &AttemptFactsApplyConfiguration{}
+func CurrentAttemptStatus() *CurrentAttemptStatusApplyConfiguration {
+	return &CurrentAttemptStatusApplyConfiguration{}
 }
 
 // WithJobSetUID sets the JobSetUID field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the JobSetUID field is set to the value of the last call.
-func (b *AttemptFactsApplyConfiguration) WithJobSetUID(value types.UID) *AttemptFactsApplyConfiguration {
+func (b *CurrentAttemptStatusApplyConfiguration) WithJobSetUID(value types.UID) *CurrentAttemptStatusApplyConfiguration {
 	b.JobSetUID = &value
 	return b
 }
@@ -51,7 +53,7 @@ func (b *AttemptFactsApplyConfiguration) WithJobSetUID(value types.UID) *Attempt
 // WithAttempt sets the Attempt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Attempt field is set to the value of the last call.
-func (b *AttemptFactsApplyConfiguration) WithAttempt(value int32) *AttemptFactsApplyConfiguration {
+func (b *CurrentAttemptStatusApplyConfiguration) WithAttempt(value int32) *CurrentAttemptStatusApplyConfiguration {
 	b.Attempt = &value
 	return b
 }
@@ -59,7 +61,7 @@ func (b *AttemptFactsApplyConfiguration) WithAttempt(value int32) *AttemptFactsA
 // WithDisrupted sets the Disrupted field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Disrupted field is set to the value of the last call.
-func (b *AttemptFactsApplyConfiguration) WithDisrupted(value bool) *AttemptFactsApplyConfiguration {
+func (b *CurrentAttemptStatusApplyConfiguration) WithDisrupted(value bool) *CurrentAttemptStatusApplyConfiguration {
 	b.Disrupted = &value
 	return b
 }
@@ -67,7 +69,7 @@ func (b *AttemptFactsApplyConfiguration) WithDisrupted(value bool) *AttemptFacts
 // WithFailed sets the Failed field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Failed field is set to the value of the last call.
-func (b *AttemptFactsApplyConfiguration) WithFailed(value bool) *AttemptFactsApplyConfiguration {
+func (b *CurrentAttemptStatusApplyConfiguration) WithFailed(value bool) *CurrentAttemptStatusApplyConfiguration {
 	b.Failed = &value
 	return b
 }
@@ -75,7 +77,7 @@ func (b *AttemptFactsApplyConfiguration) WithFailed(value bool) *AttemptFactsApp
 // WithDeleted sets the Deleted field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Deleted field is set to the value of the last call.
-func (b *AttemptFactsApplyConfiguration) WithDeleted(value bool) *AttemptFactsApplyConfiguration {
+func (b *CurrentAttemptStatusApplyConfiguration) WithDeleted(value bool) *CurrentAttemptStatusApplyConfiguration {
 	b.Deleted = &value
 	return b
 }
@@ -83,23 +85,23 @@ func (b *AttemptFactsApplyConfiguration) WithDeleted(value bool) *AttemptFactsAp
 // WithOwnError sets the OwnError field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the OwnError field is set to the value of the last call.
-func (b *AttemptFactsApplyConfiguration) WithOwnError(value bool) *AttemptFactsApplyConfiguration {
+func (b *CurrentAttemptStatusApplyConfiguration) WithOwnError(value bool) *CurrentAttemptStatusApplyConfiguration {
 	b.OwnError = &value
 	return b
 }
 
-// WithSuspected sets the Suspected field in the declarative configuration to the given value
+// WithPeerNotStarted sets the PeerNotStarted field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Suspected field is set to the value of the last call.
-func (b *AttemptFactsApplyConfiguration) WithSuspected(value bool) *AttemptFactsApplyConfiguration {
-	b.Suspected = &value
+// If called multiple times, the PeerNotStarted field is set to the value of the last call.
+func (b *CurrentAttemptStatusApplyConfiguration) WithPeerNotStarted(value bool) *CurrentAttemptStatusApplyConfiguration {
+	b.PeerNotStarted = &value
 	return b
 }
 
-// WithDoomed sets the Doomed field in the declarative configuration to the given value
+// WithRequiredPodStopped sets the RequiredPodStopped field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Doomed field is set to the value of the last call.
-func (b *AttemptFactsApplyConfiguration) WithDoomed(value bool) *AttemptFactsApplyConfiguration {
-	b.Doomed = &value
+// If called multiple times, the RequiredPodStopped field is set to the value of the last call.
+func (b *CurrentAttemptStatusApplyConfiguration) WithRequiredPodStopped(value bool) *CurrentAttemptStatusApplyConfiguration {
+	b.RequiredPodStopped = &value
 	return b
 }
