@@ -69,7 +69,7 @@ func omittedAfterTraining(js *jobset.JobSet) sets.Set[string] {
 
 		for _, dependency := range rjob.DependsOn {
 			// Training has finished only once all jobs before and beside it that must complete have.
-			hasFinished := required.Has(dependency.Name) || roles[dependency.Name] == trainjob.RoleRank
+			hasFinished := required.Has(dependency.Name) || roles[dependency.Name] == trainjob.RoleTraining
 			if !hasFinished {
 				servers.Insert(dependency.Name)
 			}

@@ -18,7 +18,7 @@ func IncludesTraining(js *jobset.JobSet, finished []string) bool {
 	roles := Roles(js)
 	awaited := AwaitedJobs(js)
 
-	return slices.ContainsFunc(finished, func(name string) bool { return roles[name] == RoleRank && awaited.Has(name) })
+	return slices.ContainsFunc(finished, func(name string) bool { return roles[name] == RoleTraining && awaited.Has(name) })
 }
 
 // AnnotationTrainingFinished is "true" on a JobSet that omits training.

@@ -39,26 +39,26 @@ func TestRoles(t *testing.T) {
 			},
 			targets: []string{"evaluator", "upload"},
 			want: trainjob.RoleTable{
-				"download": "Before", "server": "Partner", "train": "Rank", "evaluator": "Partner",
+				"download": "Before", "server": "Partner", "train": "Training", "evaluator": "Partner",
 				"convert": "After", "upload": "After", "board": "Side",
 			},
 		},
 		"without a success policy, every job beside training is a partner": {
 			jobs: []jobset.ReplicatedJob{trainerJob("node"), job("board")},
-			want: trainjob.RoleTable{"node": "Rank", "board": "Partner"},
+			want: trainjob.RoleTable{"node": "Training", "board": "Partner"},
 		},
 		"only the MPI workers wait for the download": {
 			jobs:    []jobset.ReplicatedJob{job("download"), job("node", complete("download")), trainerJob("launcher")},
 			targets: []string{"launcher"},
-			want:    trainjob.RoleTable{"download": "Before", "node": "Rank", "launcher": "Rank"},
+			want:    trainjob.RoleTable{"download": "Before", "node": "Training", "launcher": "Training"},
 		},
 		"steps have the names of MPI jobs": {
 			jobs: []jobset.ReplicatedJob{job("launcher"), trainerJob("train", complete("launcher")), job("node", complete("train"))},
-			want: trainjob.RoleTable{"launcher": "Before", "train": "Rank", "node": "After"},
+			want: trainjob.RoleTable{"launcher": "Before", "train": "Training", "node": "After"},
 		},
 		"no job has the trainer's label": {
 			jobs: []jobset.ReplicatedJob{job("launcher"), job("node", complete("launcher"))},
-			want: trainjob.RoleTable{"launcher": "Before", "node": "Rank"},
+			want: trainjob.RoleTable{"launcher": "Before", "node": "Training"},
 		},
 		"no job is known to train": {
 			jobs:    []jobset.ReplicatedJob{job("chief"), job("worker")},

@@ -11,7 +11,7 @@ const (
 	noPartner = -1
 )
 
-// pairSearch finds the pods that cause a joint check to fail, by repeating the check in pairs with changing partners.
+// pairSearch finds the pods that cause a distributed check to fail, by repeating the check in pairs with changing partners.
 // It is deterministic, so all pods compute the same pairs from the results that pod 0 broadcasts.
 type pairSearch struct {
 	// passed is true for each pod that has passed with any partner.
@@ -26,23 +26,23 @@ func newPairSearch(size int) *pairSearch {
 
 // nextRound returns the partner of each pod, or nil if another round would add no evidence.
 func (s *pairSearch) nextRound() []int {
-	var working, suspects []int
+	var working, undecided []int
 	faulty := s.faultyIndexes()
 	for index, passed := range s.passed {
 		switch {
 		case passed:
 			working = append(working, index)
 		case !slices.Contains(faulty, index):
-			suspects = append(suspects, index)
+			undecided = append(undecided, index)
 		}
 	}
 
 	partners := slices.Repeat([]int{noPartner}, len(s.passed))
 
-	// A working partner is preferred, because a failure with another suspect does not show which of them is faulty.
-	candidates := slices.Concat(working, suspects)
+	// A working partner is preferred, because a failure with another undecided pod does not show which of them is faulty.
+	candidates := slices.Concat(working, undecided)
 	paired := false
-	for _, index := range suspects {
+	for _, index := range undecided {
 		i := slices.IndexFunc(candidates, func(other int) bool {
 			return other != index && partners[other] == noPartner && !slices.Contains(s.failedWith[index], other)
 		})

@@ -14,7 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-// applyDecision updates the restart count, the last failure, the stall and the recovery history.
+// applyDecision updates the restart count, the last failure, the stall and status.recovery.
 func applyDecision(next *trainer.TrainJobStatus, observed Observed) {
 	js := observed.JobSet
 	decision := observed.Decision
@@ -43,25 +43,25 @@ func applyDecision(next *trainer.TrainJobStatus, observed Observed) {
 
 // settleRecovery updates the parts of status.recovery that depend on the new state.
 func settleRecovery(next *trainer.TrainJobStatus, js *jobset.JobSet, now metav1.Time) {
-	history := next.Recovery
-	if history == nil {
+	recoveryStatus := next.Recovery
+	if recoveryStatus == nil {
 		return
 	}
 
 	if next.Training != nil {
-		history.PreflightRescheduled = false
+		recoveryStatus.PreflightRescheduled = false
 	}
 	if next.CompletionTime != nil {
-		history.CurrentAttempt = trainer.CurrentAttemptStatus{}
+		recoveryStatus.CurrentAttempt = trainer.CurrentAttemptStatus{}
 	}
 
 	nextAttemptStarted := js != nil && !trainjob.AttemptEnded(next, js)
 	switch {
 	case nextAttemptStarted, next.CompletionTime != nil:
-		history.NextAttemptTime = nil
-	case next.State == trainer.TrainJobSuspended && now.Before(history.NextAttemptTime):
+		recoveryStatus.NextAttemptTime = nil
+	case next.State == trainer.TrainJobSuspended && now.Before(recoveryStatus.NextAttemptTime):
 		// A resumed TrainJob may hold quota, so it starts without waiting for the rest of the backoff.
-		history.NextAttemptTime = &now
+		recoveryStatus.NextAttemptTime = &now
 	}
 }
 

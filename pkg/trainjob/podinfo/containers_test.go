@@ -29,6 +29,6 @@ func TestBlockingContainers(t *testing.T) {
 		"a failed regular container": {status: `phase: Running, containerStatuses: [{name: logger, ` + failed + `}]`, want: []string{"logger"}},
 	} {
 		pod := parse[corev1.Pod](t, `{spec: {initContainers: [{name: proxy, restartPolicy: Always}]}, status: {`+tc.status+`}}`)
-		expectEqual(t, name, tc.want, BlockingContainers(pod, true))
+		expectEqual(t, name, tc.want, ProblemContainers(pod, true))
 	}
 }

@@ -48,7 +48,7 @@ func checkFailed(opts ...option) []option {
 func TestCustomCheckActions(t *testing.T) {
 	stop := initExit(report.ExitStop, "Error", "too old")
 	reschedule := initExit(report.ExitReschedule, "Error", "no route")
-	rescheduled := history(trainer.RecoveryStatus{PreflightRescheduled: true})
+	rescheduled := withRecoveryStatus(trainer.RecoveryStatus{PreflightRescheduled: true})
 
 	runCases(t, map[string]testCase{
 		"30 stops": {

@@ -80,8 +80,8 @@ type jobRun struct {
 	interruptions []*podFault
 	// disruptedPodSucceeded is true if the Job has counted any disrupted pod as succeeded, even one that is not needed.
 	disruptedPodSucceeded bool
-	// succeededAfterDoom is true if the status already showed the attempt as doomed when the Job met its success criteria.
-	succeededAfterDoom bool
+	// succeededAfterStop is true if the status already had requiredPodStopped when the Job met its success criteria.
+	succeededAfterStop bool
 	// podWasRemoved is true if a pod that has succeeded was deleted.
 	podWasRemoved bool
 	// recorded is true once status.finishedSteps has listed the replicated job because of this run.
@@ -235,7 +235,7 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	}
 	if run.succeededAt.IsZero() && hasCondition(job, batchv1.JobSuccessCriteriaMet) {
 		run.succeededAt = time.Now()
-		run.succeededAfterDoom = ptr.Deref(a.history.job.Status.Recovery, trainer.RecoveryStatus{}).CurrentAttempt.RequiredPodStopped
+		run.succeededAfterStop = ptr.Deref(a.history.job.Status.Recovery, trainer.RecoveryStatus{}).CurrentAttempt.RequiredPodStopped
 		if evaluation := a.run(evaluatorJob).execution; evaluation != nil {
 			for _, r := range evaluation.ranks {
 				r.notify()
@@ -298,7 +298,7 @@ func (c *checker) checkEnd(a *attempt, job *trainer.TrainJob) {
 	case a.isFailing(), a.anyRun(c.hasLostNeededPod), lostRanks, a.hasHiddenFailure:
 	case a.anyRun(c.blocksDependents):
 		c.count("restarted after a step that cannot complete")
-		if a.counted && job.Status.Restarts-getCountedFailures(job) < maxExcused {
+		if a.counted && job.Status.Restarts-getCountedFailures(job) < maxTolerated {
 			c.addViolationf("attempt %d was counted, although only a lost pod kept a step from completing", a.number)
 		}
 	case len(excluded) > 0 && time.Since(a.createdAt) > exclusionTimeout-time.Second && job.Status.Training == nil:

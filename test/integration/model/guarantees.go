@@ -18,8 +18,8 @@ import (
 // This file checks the guarantees of recovery. It compares the API objects with what really happened, and does not know the
 // rules by which the controller decides.
 
-// maxExcused is the number of attempts that can get the benefit of the doubt.
-const maxExcused = 16
+// maxTolerated is the number of failures in a row that are tolerated.
+const maxTolerated = 16
 
 // checkCorrectProgram checks that an attempt whose code had no error is not counted, if the controller could observe what
 // ended it. Only counted attempts can fail a TrainJob.
@@ -30,23 +30,23 @@ func (c *checker) checkCorrectProgram(a *attempt, after *trainer.TrainJob) {
 	}
 
 	cause := after.Status.LastFailure
-	excuses := filter(faults, func(f *podFault) bool { return c.isExcuse(a, f) })
+	external := filter(faults, func(f *podFault) bool { return c.mustNotCount(a, f) })
 	uncounted := after.Status.Restarts - getCountedFailures(a.history.job)
 	switch {
 	case !a.counted:
-		c.count("correct program excused: " + string(cause.Category))
-	case len(excuses) == 0:
-		c.count("correct program counted without an observed excuse")
-	case uncounted < maxExcused:
-		c.addViolationf("fault %q of pod %s was counted against a correct program: %s", excuses[0].kind, excuses[0].pod.Name, toJSON(cause))
+		c.count("correct program not counted: " + string(cause.Category))
+	case len(external) == 0:
+		c.count("correct program counted without an observed external fault")
+	case uncounted < maxTolerated:
+		c.addViolationf("fault %q of pod %s was counted against a correct program: %s", external[0].kind, external[0].pod.Name, toJSON(cause))
 	case !slices.ContainsFunc(faults, func(f *podFault) bool { return f.pod.Name == cause.Pod }):
-		c.addViolationf("a correct program has run out of excused attempts, but the cause does not name pod %s: %s",
-			excuses[0].pod.Name, toJSON(cause))
+		c.addViolationf("a correct program has run out of tolerated failures, but the cause does not name pod %s: %s",
+			external[0].pod.Name, toJSON(cause))
 	}
 }
 
-// isExcuse reports whether a fault is not the program's, and the controller can know that.
-func (c *checker) isExcuse(a *attempt, f *podFault) bool {
+// mustNotCount reports whether a fault is not the program's, and the controller can know that.
+func (c *checker) mustNotCount(a *attempt, f *podFault) bool {
 	switch {
 	case f.is(nodeFaults...):
 		return !a.allPodsHave(f.kind) // A fault that every pod has points to the TrainJob rather than to a node.
@@ -102,7 +102,7 @@ func (c *checker) checkComplete(h *history, job *trainer.TrainJob) {
 }
 
 // checkFailingProgram checks that a program is stopped with its error after backoffLimit + 1 attempts, plus those that had a
-// real disruption, plus at most maxExcused. checkRetry stops it at the limit, so this bounds the attempts that are not counted.
+// real disruption, plus at most maxTolerated. checkRetry stops it at the limit, so this bounds the attempts that are not counted.
 func (c *checker) checkFailingProgram(a *attempt, after *trainer.TrainJob) {
 	h := a.history
 	cause := after.Status.LastFailure
@@ -115,9 +115,9 @@ func (c *checker) checkFailingProgram(a *attempt, after *trainer.TrainJob) {
 	// A failing Job, a suspension and a scale-down delete pods too, which can look like a disruption.
 	unambiguous := len(codeErrors) == len(faults) && !a.relisted && !h.everSuspended && !h.everScaled
 	if !a.counted {
-		h.excusedErrors++
-		if unambiguous || h.excusedErrors > maxExcused {
-			c.addViolationf("the error of attempt %d was not counted, after %d others: %s", a.number, h.excusedErrors-1, toJSON(cause))
+		h.toleratedErrors++
+		if unambiguous || h.toleratedErrors > maxTolerated {
+			c.addViolationf("the error of attempt %d was not counted, after %d others: %s", a.number, h.toleratedErrors-1, toJSON(cause))
 		}
 		return
 	}

@@ -85,8 +85,8 @@ type history struct {
 	jobSetReasons []string
 	// faultyPods holds the names of the TrainJob's pods that have had a fault.
 	faultyPods []string
-	// excusedErrors counts the attempts that had an error and no real disruption, but were not counted.
-	excusedErrors int
+	// toleratedErrors counts the attempts that had an error and no real disruption, but were not counted.
+	toleratedErrors int
 	// allAttempts has an entry for each of the TrainJob's JobSets. attempts maps each attempt number to the latest one.
 	allAttempts []*attempt
 	attempts    map[int32]*attempt

@@ -54,7 +54,7 @@ var requiredCases = []string{
 	"succeeded pod is evicted", "node avoided", "failed by podFailurePolicy",
 	"attempt recorded", "record dropped",
 	"restarted without waiting for the grace period",
-	"correct program excused: Disruption", "correct program excused: SuspectedDisruption", "correct program excused: NodeFault",
+	"correct program not counted: Disruption", "correct program not counted: SuspectedDisruption", "correct program not counted: NodeFault",
 	"broken program failed: slowPods=true workerHook=true", "broken program failed: slowPods=true workerHook=false",
 	"stopped: " + podStoppedReporting, "stopped: " + podUnready, "restarted by JobSet", "progress deadline exceeded",
 	"attempt ended: Disruption", "attempt ended: NodeFault", "attempt ended: Error", "attempt ended: Stall",

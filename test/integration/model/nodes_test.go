@@ -34,7 +34,7 @@ func TestLostPodReturns(t *testing.T) {
 	}
 }
 
-func TestRecoveredNodeDoesNotExcuseException(t *testing.T) {
+func TestExceptionCountsAfterNodeRecovers(t *testing.T) {
 	runScript(t, hookedJob, failedWithError, func(s *script) {
 		s.startTrainJob(2)
 		peer := s.pod(1)

@@ -404,12 +404,12 @@ func (r *rank) terminate(ctx context.Context) {
 // fail reports that the main container has failed. A sidecar fails just before it or with it, or keeps the pod running.
 func (r *rank) fail(ctx context.Context, state corev1.ContainerStateTerminated) {
 	// Only the controller stops a pod that a sidecar keeps running, and only if training needs that pod.
-	canLinger := !r.scripted && !r.elastic && r.pod.Labels[trainer.LabelAttempt] != ""
+	canBlock := !r.scripted && !r.elastic && r.pod.Labels[trainer.LabelAttempt] != ""
 
 	switch {
 	case !r.hasSidecar || !r.isTraining():
-	case canLinger && oneIn(r.random, 3):
-		r.linger(ctx, state)
+	case canBlock && oneIn(r.random, 3):
+		r.keepSidecarRunning(ctx, state)
 		return
 	case r.scripted || oneIn(r.random, 2):
 		early := corev1.ContainerStateTerminated{ExitCode: exitCodeSidecar, FinishedAt: metav1.NewTime(time.Now().Add(-time.Second))}
@@ -420,8 +420,8 @@ func (r *rank) fail(ctx context.Context, state corev1.ContainerStateTerminated) 
 	r.confirmDeletion(ctx)
 }
 
-// linger reports the exit of the main container, and keeps the sidecar running until the pod is deleted.
-func (r *rank) linger(ctx context.Context, state corev1.ContainerStateTerminated) {
+// keepSidecarRunning reports the exit of the main container, and keeps the sidecar running until the pod is deleted.
+func (r *rank) keepSidecarRunning(ctx context.Context, state corev1.ContainerStateTerminated) {
 	r.count("sidecar hides a failure")
 	r.server.mu.Lock()
 	r.execution.attempt.hasHiddenFailure = true

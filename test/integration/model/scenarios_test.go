@@ -315,7 +315,7 @@ func TestHealthyTrainingOutlastsRejectedWrites(t *testing.T) {
 	})
 }
 
-// A crash at the start is no rendezvous timeout, so the peer that has not started does not excuse it.
+// A crash at the start is no rendezvous timeout, so it counts although a peer has not started.
 func TestCrashBeforePeerStarts(t *testing.T) {
 	for name, settings := range map[string]settings{"with the worker hook": hookedJob, "without it": plainJob} {
 		t.Run(name, func(t *testing.T) {

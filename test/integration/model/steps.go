@@ -140,7 +140,7 @@ func (c *checker) checkNoStepIsForgotten(a *attempt) {
 			c.count(limitUnfinishedEvaluator)
 		case !hasJob(name):
 			c.count(limitDeletedJob)
-		case a.run(name).podWasRemoved && a.run(name).succeededAfterDoom:
+		case a.run(name).podWasRemoved && a.run(name).succeededAfterStop:
 			c.count(limitLateStep)
 		default:
 			c.addViolationf("attempt %d has ended without a record of step %s, which has finished", a.number, name)

@@ -116,7 +116,7 @@ var stories = map[string]story{
 		restarts: 1,
 		runs:     map[string]int{datasetJob: 1, modelJob: 1, trainerJob: 1},
 	},
-	"the eviction of a side job does not excuse a crash": {
+	"a crash counts despite the eviction of a side job": {
 		settings: retryingPipeline,
 		events: func(s *script) {
 			pod := s.advanceTo(trainerJob)

@@ -16,8 +16,8 @@ import (
 // A pod that the others cannot reach cannot join the group, and cannot tell whether it or the network is at fault. So while
 // the pods wait for each other, each one probes the next pod, and asks other pods to confirm if that pod does not respond.
 
-// maxWitnesses is the number of pods that are asked to confirm that a pod is unreachable.
-const maxWitnesses = 8
+// maxConfirmingPods is the number of pods that are asked to confirm that a pod is unreachable.
+const maxConfirmingPods = 8
 
 // noIndex is the index in a probe that only tests whether the receiver responds. Such a probe is never forwarded, so it cannot
 // loop if the name of a pod resolves to another pod, as with hostNetwork or a stale DNS record.
@@ -37,12 +37,12 @@ type probeResponse struct {
 
 // unreachableError indicates that a majority of the pods cannot reach a pod.
 type unreachableError struct {
-	index     int
-	witnesses int
+	index          int
+	confirmingPods int
 }
 
 func (e *unreachableError) Error() string {
-	return fmt.Sprintf("pod %d does not respond to %d other pods that can reach each other", e.index, e.witnesses)
+	return fmt.Sprintf("pod %d does not respond to %d other pods that can reach each other", e.index, e.confirmingPods)
 }
 
 // serveProbes responds to the probes of other pods until ctx is done.
@@ -144,15 +144,15 @@ func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 	defer cancel()
 
 	others := c.job.pods - 2
-	asked := min(others, maxWitnesses)
+	asked := min(others, maxConfirmingPods)
 	responses := make(chan probeResponse, asked)
 	var wg sync.WaitGroup
 
 	for i := range asked {
-		// Spread the witnesses, because adjacent pods often share a switch.
-		witness := (index + 1 + i*others/asked) % c.job.pods
+		// Spread the requests, because adjacent pods often share a switch.
+		other := (index + 1 + i*others/asked) % c.job.pods
 		wg.Go(func() {
-			if response, err := c.probe(probeCtx, c.job.hostname(witness), index); err == nil {
+			if response, err := c.probe(probeCtx, c.job.hostname(other), index); err == nil {
 				responses <- response
 			}
 		})
@@ -169,8 +169,8 @@ func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 		nodes = append(nodes, response.Node)
 	}
 
-	witnesses := len(nodes)
-	if involved := asked + 2; witnesses*2 <= involved {
+	confirmingPods := len(nodes)
+	if involved := asked + 2; confirmingPods*2 <= involved {
 		return nil
 	}
 
@@ -180,5 +180,5 @@ func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 		return nil
 	}
 
-	return &unreachableError{index: index, witnesses: witnesses}
+	return &unreachableError{index: index, confirmingPods: confirmingPods}
 }
