@@ -333,8 +333,8 @@ func (c *trainJobCollector) runtimeLabels(job *trainer.TrainJob, allowedNames []
 }
 
 func frameworkLabel(policy *trainer.MLPolicy) string {
-	if name := framework.Name(policy); name != "" {
-		return name
+	if name := framework.NameOf(policy); name != framework.None {
+		return string(name)
 	}
 	return frameworkNone
 }

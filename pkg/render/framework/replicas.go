@@ -31,12 +31,12 @@ func validateReplicas(in Input) field.ErrorList {
 		return field.ErrorList{field.Invalid(trainerJobPath(in).Child("replicas"), replicas, detail)}
 	}
 
-	switch name := Name(in.Policy); {
-	case name == "mpi":
+	switch name := NameOf(in.Policy); {
+	case name == MPI:
 		return invalid("must be 1, because MPI supports only one launcher; set replicas on the workers instead")
-	case name == "torch" && in.Policy.Torch.ElasticPolicy != nil:
+	case name == Torch && in.Policy.Torch.ElasticPolicy != nil:
 		return invalid("must be 1 when spec.mlPolicy.torch.elasticPolicy is set")
-	case name == "flux" && replicas > maxFluxReplicas:
+	case name == Flux && replicas > maxFluxReplicas:
 		return invalid(fmt.Sprintf("must be at most %d for Flux", maxFluxReplicas))
 	case in.Nodes < replicas || in.Nodes%replicas != 0: // The limit on the number of nodes also limits the number of Jobs.
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
