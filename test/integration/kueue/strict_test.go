@@ -173,7 +173,7 @@ func TestCopyPodWithLimitRequestRatio(t *testing.T) {
 	}
 }
 
-// limitCPURatio denies the pods of a namespace whose CPU limit is more than three times their request.
+// limitCPURatio denies pods whose CPU limit is more than three times their request.
 func limitCPURatio(t *testing.T, namespace string) {
 	t.Helper()
 	env.NewShell(t).Run(t, "kubectl -n "+namespace+` create -f - <<<'{"apiVersion": "v1", "kind": "LimitRange",
