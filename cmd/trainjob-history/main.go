@@ -1,4 +1,5 @@
-// Command trainjob-history is the history server. It records TrainJobs and serves their history after they are deleted.
+// Command trainjob-history is the history server. It records TrainJobs and serves their history
+// after they are deleted.
 package main
 
 import (

@@ -11,8 +11,9 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
-// Each successful write is logged in one line, with the logger from the sync's context, which has the TrainJob's key. State
-// changes, restarts, deletions and changes of the JobSet have the default verbosity, and all other writes have verbosity 2.
+// Each successful write is logged in one line, with the logger from the sync's context, which has
+// the TrainJob's key. State changes, restarts, deletions and changes of the JobSet have the default
+// verbosity, and all other writes have verbosity 2.
 
 // WithReason returns a context whose logger adds the CamelCase reason for the writes that are made with it.
 func WithReason(ctx context.Context, reason string) context.Context {

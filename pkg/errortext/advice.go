@@ -6,7 +6,8 @@ import (
 )
 
 var (
-	// adviceRegexp matches a line that a tool prints after its error, such as "Try 'cp --help' for more information".
+	// adviceRegexp matches a line that a tool prints after its error, such as "Try 'cp --help' for
+	// more information".
 	adviceRegexp = regexp.MustCompile(`(?i)^\s*(?:` +
 		`(?:try|type|see|run|use) .*(?:--help|for (?:more|usage|help|details))|for (?:more|further) (?:information|details|help)|` +
 		`hint:|note:|\[notice\]|set the environment variable )`)
@@ -14,7 +15,8 @@ var (
 	// a line that starts like an instruction, any indented lines, and at most one more line.
 	advisedErrorRegexp = regexp.MustCompile(`(?m)^((?:ERROR|error|fatal): .*)\n+` +
 		`(?:Please|Check|Consider|Use|To|×) .*` + `(?:\n(?:[ \t│╰].*)?)*` + `(?:\n.*)?\z`)
-	// mpiFooterRegexp matches the lines that Open MPI prints after a help message that applies to several processes.
+	// mpiFooterRegexp matches the lines that Open MPI prints after a help message that applies to
+	// several processes.
 	mpiFooterRegexp = regexp.MustCompile(`^\d+ total process|sent help message|_base_help_aggregate`)
 	// mpiRuleRegexp matches the horizontal rule before and after each of Open MPI's help messages.
 	mpiRuleRegexp = regexp.MustCompile(`(?m)^-{60,}$`)
@@ -48,8 +50,8 @@ func advisedError(log string) string {
 	return LastLine(firstSubmatch(advisedErrorRegexp, log))
 }
 
-// mpiError returns the error of a log that ends with one of Open MPI's help messages, or "". The first sentence of such a
-// message states the error, and the rest is advice.
+// mpiError returns the error of a log that ends with one of Open MPI's help messages, or "". The
+// first sentence of such a message states the error, and the rest is advice.
 func mpiError(log string) string {
 	// From the end, the parts are alternately other output and help messages.
 	parts := mpiRuleRegexp.Split(log, -1)
@@ -58,7 +60,8 @@ func mpiError(log string) string {
 	}
 	help := parts[len(parts)-2]
 
-	// mpirun knows only that its daemon did not start on a worker. ssh or the worker's shell has printed the reason.
+	// mpirun knows only that its daemon did not start on a worker. ssh or the worker's shell has
+	// printed the reason.
 	if strings.Contains(help, "daemon") {
 		var output string
 		for i := len(parts) - 3; i >= 0 && output == ""; i -= 2 {

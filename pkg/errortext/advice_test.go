@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The files were recorded from Open MPI 4.1.6 and 5.0.11. Like the messages that the controller summarizes, they have no
-// control characters.
+// The files were recorded from Open MPI 4.1.6 and 5.0.11. Like the messages that the controller
+// summarizes, they have no control characters.
 func TestSummarizeMPI(t *testing.T) {
 	const (
 		slots   = "There are not enough slots available in the system to satisfy the 64 slots that were requested by the application"

@@ -1,5 +1,6 @@
 // Package errortext recognizes errors in the text that containers write: termination messages and logs.
 //
-// The text is untrusted, and a match is only a hint. The patterns that classify an error are in error_patterns.txt, which the
-// worker hook reads too. The preflight binary links this package, so it imports nothing from Kubernetes.
+// The text is untrusted, and a match is only a hint. The patterns that classify an error are in
+// error_patterns.txt, which the worker hook reads too. The preflight binary links this package, so
+// it imports nothing from Kubernetes.
 package errortext

@@ -32,15 +32,16 @@ func compileKind(kind string) *regexp.Regexp {
 	return regexp.MustCompile(strings.Join(alternatives, "|"))
 }
 
-// IsPeerError reports whether text has an error that another process caused by exiting or not responding. Ranks often exit
-// within the same second, so exit times alone do not identify the rank that failed first.
+// IsPeerError reports whether text has an error that another process caused by exiting or not
+// responding. Ranks often exit within the same second, so exit times alone do not identify the rank
+// that failed first.
 func IsPeerError(text string) bool { return peerErrorRegexp.MatchString(text) }
 
 // IsHardwareError reports whether text has an error that shows a fault in a node's hardware.
 func IsHardwareError(text string) bool { return hardwareErrorRegexp.MatchString(text) }
 
-// IsSameError reports whether two summaries have the same error at the same line. It ignores the other numbers, because sizes,
-// indexes and devices differ between ranks.
+// IsSameError reports whether two summaries have the same error at the same line. It ignores the
+// other numbers, because sizes, indexes and devices differ between ranks.
 func IsSameError(summary, other string) bool {
 	return numberRegexp.ReplaceAllString(summary, "$1") == numberRegexp.ReplaceAllString(other, "$1")
 }

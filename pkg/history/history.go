@@ -41,7 +41,8 @@ const (
 	DeletionReasonTTLExpired DeletionReason = "TTLExpired"
 	// DeletionReasonRequested means that a user or another controller deleted the TrainJob.
 	DeletionReasonRequested DeletionReason = "Requested"
-	// DeletionReasonUnknown means that the history server did not observe the deletion. The record contains the last observed state.
+	// DeletionReasonUnknown means that the history server did not observe the deletion. The record
+	// contains the last observed state.
 	DeletionReasonUnknown DeletionReason = "Unknown"
 )
 
@@ -50,8 +51,8 @@ type Summary struct {
 	UID       types.UID `json:"uid"`
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name"`
-	// NamespaceUID distinguishes a recreated namespace from an earlier one with the same name. It is empty if the
-	// namespace was deleted before it was observed.
+	// NamespaceUID distinguishes a recreated namespace from an earlier one with the same name. It
+	// is empty if the namespace was deleted before it was observed.
 	NamespaceUID types.UID `json:"-"`
 
 	Runtime string                `json:"runtime"` // name of the runtime
@@ -74,8 +75,9 @@ type Summary struct {
 	Started  time.Time `json:"started,omitzero"`
 	Finished time.Time `json:"finished,omitzero"`
 
-	// QueueSeconds and RunSeconds are the queue time and run time as of LastUpdateTime. See timeline.Durations and AdvanceTo.
-	// LastUpdateTime is zero during a restart, when neither increases.
+	// QueueSeconds and RunSeconds are the queue time and run time as of LastUpdateTime. See
+	// timeline.Durations and AdvanceTo. LastUpdateTime is zero during a restart, when neither
+	// increases.
 	QueueSeconds   int64     `json:"queueSeconds"`
 	RunSeconds     int64     `json:"runSeconds"`
 	LastUpdateTime time.Time `json:"-"`
@@ -129,7 +131,8 @@ type Record struct {
 }
 
 const (
-	// MaxObjects is the maximum number of objects of each kind that are stored per TrainJob. The newest objects are kept.
+	// MaxObjects is the maximum number of objects of each kind that are stored per TrainJob. The
+	// newest objects are kept.
 	MaxObjects = 2000
 	// MaxBytesPerKind limits the total serialized size of a TrainJob's objects of each kind.
 	MaxBytesPerKind = 4 << 20
@@ -142,13 +145,15 @@ const (
 // Change is a partial update to the Record of one TrainJob. Nil and empty fields leave the stored values
 // unchanged. An object never replaces a stored copy that has a newer resourceVersion.
 type Change struct {
-	// UID identifies the TrainJob. The change is dropped if the store has no record of the TrainJob and Job is nil.
+	// UID identifies the TrainJob. The change is dropped if the store has no record of the TrainJob
+	// and Job is nil.
 	UID types.UID
 	// Job is the observed TrainJob. Summary is derived from it.
 	Job     *trainer.TrainJob
 	Summary Summary
 
-	// Snapshot is ignored if the stored TrainJob has started and already has a snapshot with a different Digest.
+	// Snapshot is ignored if the stored TrainJob has started and already has a snapshot with a
+	// different Digest.
 	Snapshot string
 	Digest   string
 
@@ -174,7 +179,8 @@ const (
 
 // Query selects the TrainJobs to list.
 type Query struct {
-	// Namespaces restricts the result to these namespaces. Nil matches all namespaces; an empty slice matches none.
+	// Namespaces restricts the result to these namespaces. Nil matches all namespaces; an empty
+	// slice matches none.
 	Namespaces []string
 	// NamespaceUIDs, if not nil, further restricts the result to the namespaces with these UIDs.
 	NamespaceUIDs []types.UID

@@ -50,7 +50,8 @@ func (s Source) Directory() string {
 	return dir + " on claim " + claim
 }
 
-// Revision returns the abbreviated commit, as in "4a21fb48c0de with uncommitted changes", or "" if there is none.
+// Revision returns the abbreviated commit, as in "4a21fb48c0de with uncommitted changes", or "" if
+// there is none.
 func (s Source) Revision() string {
 	const abbreviatedLength = 12
 

@@ -8,7 +8,8 @@ const (
 	labelResult = "result"
 	labelTimer  = "timer"
 	labelReason = "reason"
-	// labelNamespace has a prefix to avoid a conflict with the "namespace" target label, which holds the controller's namespace.
+	// labelNamespace has a prefix to avoid a conflict with the "namespace" target label, which
+	// holds the controller's namespace.
 	labelNamespace = "trainjob_namespace"
 )
 

@@ -19,8 +19,8 @@ const (
 // Outcomes returns all outcomes.
 func Outcomes() []Outcome { return []Outcome{OutcomeComplete, OutcomeFailed} }
 
-// lifecycleMetrics holds the histograms of the time from a TrainJob's creation to each stage of its lifecycle. API
-// timestamps have a resolution of one second.
+// lifecycleMetrics holds the histograms of the time from a TrainJob's creation to each stage of its
+// lifecycle. API timestamps have a resolution of one second.
 type lifecycleMetrics struct {
 	timeToStart   *metrics.HistogramVec
 	timeToRunning *metrics.HistogramVec
@@ -55,8 +55,8 @@ func (p lifecycleMetrics) collectors() []metrics.Registerable {
 	return []metrics.Registerable{p.timeToStart, p.timeToRunning, p.timeToFinish}
 }
 
-// TrainJobStarted records the time from a TrainJob's creation until its JobSet first started. The suspended argument
-// specifies whether the TrainJob was previously suspended.
+// TrainJobStarted records the time from a TrainJob's creation until its JobSet first started. The
+// suspended argument specifies whether the TrainJob was previously suspended.
 func (m *Metrics) TrainJobStarted(suspended bool, elapsed time.Duration) {
 	m.lifecycle.timeToStart.WithLabelValues(strconv.FormatBool(suspended)).Observe(nonNegativeSeconds(elapsed))
 }

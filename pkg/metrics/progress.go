@@ -27,7 +27,8 @@ func NewProgressServer() *ProgressServer {
 			Subsystem: subsystem,
 			Name:      "progress_request_duration_seconds",
 			Help:      "Duration in seconds of requests to the progress server, by status code.",
-			// The buckets range from 0.1ms (a token cache hit) to 6.5s (longer than the timeout for authenticating a new token).
+			// The buckets range from 0.1ms (a token cache hit) to 6.5s (longer than the timeout for
+			// authenticating a new token).
 			Buckets:        metrics.ExponentialBuckets(0.0001, 4, 9),
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"code"}),

@@ -20,9 +20,9 @@ func Timers() []Timer {
 	return []Timer{TimerDeadline, TimerTTL}
 }
 
-// newDelayHistogram returns a histogram of how long the controller takes to act on an expired timer. The delay is
-// normally under 2s, or under 10s if 1,000 timers expire simultaneously, so the buckets are narrow in that range. The
-// large buckets capture controller outages.
+// newDelayHistogram returns a histogram of how long the controller takes to act on an expired
+// timer. The delay is normally under 2s, or under 10s if 1,000 timers expire simultaneously, so the
+// buckets are narrow in that range. The large buckets capture controller outages.
 func newDelayHistogram(name, help string) *metrics.Histogram {
 	return metrics.NewHistogram(&metrics.HistogramOpts{
 		Namespace: namespace,

@@ -21,13 +21,15 @@ import (
 	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
-// maxRuntimes is the maximum number of ClusterTrainingRuntime names used as label values. Names are selected in alphabetical order.
+// maxRuntimes is the maximum number of ClusterTrainingRuntime names used as label values. Names are
+// selected in alphabetical order.
 const maxRuntimes = 100
 
 // maxReasons is the maximum number of preflight reasons, and of other reasons, that are used as label values.
 const maxReasons = 100
 
-// maxUndecodableNames is the maximum number of undecodable objects of each kind whose names are used as label values.
+// maxUndecodableNames is the maximum number of undecodable objects of each kind whose names are
+// used as label values.
 const maxUndecodableNames = 100
 
 // Placeholder label values. Values in parentheses cannot collide with object names.
@@ -79,8 +81,8 @@ type trainJobCollector struct {
 	undecodable   *metrics.Desc
 
 	mu sync.Mutex
-	// reasons and preflightReasons hold the values that the reason label has had. They are separate, because a tenant's
-	// container can report any preflight reason.
+	// reasons and preflightReasons hold the values that the reason label has had. They are
+	// separate, because a tenant's container can report any preflight reason.
 	reasons          sets.Set[string]
 	preflightReasons sets.Set[string]
 }
@@ -132,8 +134,8 @@ func (t jobStats) add(d time.Duration) jobStats {
 	return jobStats{count: t.count + 1, longest: max(t.longest, d)}
 }
 
-// stateLabel returns one of states. TrainJobs that finished under the Kubeflow Trainer controller have a terminal condition but
-// no status.state.
+// stateLabel returns one of states. TrainJobs that finished under the Kubeflow Trainer controller
+// have a terminal condition but no status.state.
 func stateLabel(job *trainer.TrainJob) trainer.TrainJobState {
 	if state := cmp.Or(job.Status.State, trainjob.TerminalState(job)); slices.Contains(states, state) {
 		return state
@@ -306,8 +308,9 @@ type runtimeLabels struct {
 	framework string
 }
 
-// runtimeLabels returns the runtime and framework label values for a TrainJob. It reads the framework from the
-// current runtime, because decoding every snapshot on each scrape would be too expensive.
+// runtimeLabels returns the runtime and framework label values for a TrainJob. It reads the
+// framework from the current runtime, because decoding every snapshot on each scrape would be too
+// expensive.
 func (c *trainJobCollector) runtimeLabels(job *trainer.TrainJob, allowedNames []string) runtimeLabels {
 	result := runtimeLabels{name: runtimeOther, framework: frameworkUnknown}
 	name := job.Spec.RuntimeRef.Name

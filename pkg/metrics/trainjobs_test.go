@@ -48,7 +48,8 @@ func sampleCollector() metrics.StableCollector {
 	return newCollector(true, torchRuntime, builders.TrainJob("a", pending, withTimeSpent("team", trainer.TimeSpent{})))
 }
 
-// scrape returns the value of each series, keyed by the metric name without its prefix, followed by the label values.
+// scrape returns the value of each series, keyed by the metric name without its prefix, followed by
+// the label values.
 func scrape(t *testing.T, collector metrics.StableCollector) map[string]float64 {
 	registry := metrics.NewKubeRegistry()
 	registry.CustomMustRegister(collector)

@@ -42,7 +42,8 @@ const (
 	// maxCacheTTL matches the lifetime of the projected service account tokens.
 	maxCacheTTL = time.Hour
 
-	// minTokenInterval is the shortest expected token rotation interval for a pod. The kubelet rotates tokens after 48 minutes.
+	// minTokenInterval is the shortest expected token rotation interval for a pod. The kubelet
+	// rotates tokens after 48 minutes.
 	minTokenInterval = 10 * time.Minute
 )
 
@@ -83,8 +84,9 @@ func newAuthenticator(cfg Config) *authenticator {
 	}
 }
 
-// authenticate returns the UID of the named TrainJob if the request's token is valid for it. If the error is a StatusError, the
-// caller should return it to the client unchanged. Any other error means that an API request failed, which is an outage.
+// authenticate returns the UID of the named TrainJob if the request's token is valid for it. If the
+// error is a StatusError, the caller should return it to the client unchanged. Any other error
+// means that an API request failed, which is an outage.
 func (a *authenticator) authenticate(r *http.Request, namespace, name string) (types.UID, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
@@ -116,7 +118,8 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 		}
 
 		a.cache.Add(key, id, ttl)
-		// A tenant can request any number of valid tokens for a pod, so additional tokens count against the rate limit.
+		// A tenant can request any number of valid tokens for a pod, so additional tokens count
+		// against the rate limit.
 		return a.perPodLimiter.Reserve(string(id.podUID), a.Clock.Now(), 1) > 0
 	})
 	if errors.Is(limitErr, httpserver.ErrOverloaded) {
@@ -136,8 +139,8 @@ func (a *authenticator) podExists(namespace string, id identity) bool {
 	return err == nil && pod.GetUID() == id.podUID
 }
 
-// validateUnverifiedClaims inspects the unverified claims of a JWT, so that clearly invalid tokens are rejected without
-// an API request. It returns how long the TokenReview result can be cached.
+// validateUnverifiedClaims inspects the unverified claims of a JWT, so that clearly invalid tokens
+// are rejected without an API request. It returns how long the TokenReview result can be cached.
 func validateUnverifiedClaims(token, audience string, now time.Time) (time.Duration, error) {
 	var claims struct {
 		Audience any     `json:"aud"` // a string or a list of strings (RFC 7519)

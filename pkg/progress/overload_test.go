@@ -57,7 +57,8 @@ func TestTokenReviewOverload(t *testing.T) {
 		token                  func(f *fixture, c claims, i int) claims
 		addresses              int
 		minReviews, maxReviews int32
-		// wantServed is true if a new token from another pod should be accepted while the server is overloaded.
+		// wantServed is true if a new token from another pod should be accepted while the server is
+		// overloaded.
 		wantServed bool
 	}{
 		"forged tokens from one address":      {token: forged, addresses: 1, maxReviews: perClient, wantServed: true},

@@ -26,7 +26,8 @@ const (
 	// maxMetrics and maxMetricLength (in characters) must match the limits in the CRD.
 	maxMetrics      = 256
 	maxMetricLength = 64
-	// maxStoredMetrics limits the number of stored metrics, because they increase the memory usage of every TrainJob informer cache.
+	// maxStoredMetrics limits the number of stored metrics, because they increase the memory usage
+	// of every TrainJob informer cache.
 	maxStoredMetrics = 64
 )
 
@@ -43,7 +44,8 @@ type hangRequest struct {
 	Message string `json:"message"`
 	// Since is when the hang began, in seconds since the Unix epoch.
 	Since int64 `json:"since"`
-	// Attempt is the attempt of the sender, or zero if it is unknown. A pod on a lost node can outlive its attempt.
+	// Attempt is the attempt of the sender, or zero if it is unknown. A pod on a lost node can
+	// outlive its attempt.
 	Attempt int32 `json:"attempt"`
 }
 
@@ -62,7 +64,8 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*update
 	var report struct {
 		TrainerStatus *struct {
 			trainer.TrainerStatus
-			// Metrics shadows the embedded field, so that a metric of the wrong type does not cause the report to be rejected.
+			// Metrics shadows the embedded field, so that a metric of the wrong type does not cause
+			// the report to be rejected.
 			Metrics json.RawMessage `json:"metrics"`
 		} `json:"trainerStatus"`
 		Hang *hangRequest `json:"hang"`
@@ -89,7 +92,8 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*update
 	return &updateRequest{TrainerStatus: &status}, nil
 }
 
-// decodeMetrics returns the metrics to store. If any are dropped, it also returns an error for the first dropped metric.
+// decodeMetrics returns the metrics to store. If any are dropped, it also returns an error for the
+// first dropped metric.
 func decodeMetrics(raw json.RawMessage) (kept []trainer.Metric, firstErr error) {
 	var items []json.RawMessage
 	if len(raw) > 0 && json.Unmarshal(raw, &items) != nil {

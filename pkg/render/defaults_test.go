@@ -23,8 +23,8 @@ func (s *crdSchema) withDefaults(object map[string]any) map[string]any {
 	return object
 }
 
-// TestRenderCRDDefaults verifies that Render applies the CRD defaults, because a runtime snapshot may have been
-// created before a default was added.
+// TestRenderCRDDefaults verifies that Render applies the CRD defaults, because a runtime snapshot
+// may have been created before a default was added.
 func TestRenderCRDDefaults(t *testing.T) {
 	schema := specSchema(t, "trainingruntimes")
 	job := trainJob(withTrainer(trainer.Trainer{

@@ -27,7 +27,8 @@ func withFramework(source trainer.MLPolicySource) func(*trainer.TrainingRuntimeS
 	return func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.MLPolicySource = source }
 }
 
-// jobWithClaimTemplate returns a TrainJob that references the claim template "four" and records its GPU count in the status.
+// jobWithClaimTemplate returns a TrainJob that references the claim template "four" and records its
+// GPU count in the status.
 func jobWithClaimTemplate() *trainer.TrainJob {
 	job := trainJob(withTrainer(trainer.Trainer{
 		ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "gpus", ResourceClaimTemplateName: "four"}},

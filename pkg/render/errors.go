@@ -19,8 +19,9 @@ const (
 // OriginPatchable is the Origin of errors in a runtime that can be fixed with a TrainJob's runtimePatches.
 const OriginPatchable = "patchable"
 
-// Error reports why a TrainJob cannot be rendered. Paths under spec.template, spec.mlPolicy, spec.podGroupPolicy
-// and spec.scheduling refer to the runtime, and all other paths refer to the TrainJob.
+// Error reports why a TrainJob cannot be rendered. Paths under spec.template, spec.mlPolicy,
+// spec.podGroupPolicy and spec.scheduling refer to the runtime, and all other paths refer to the
+// TrainJob.
 type Error struct {
 	// Runtime is the kind and name of the runtime.
 	Runtime string

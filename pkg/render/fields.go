@@ -38,8 +38,8 @@ func IgnoredChanges(patches []trainer.RuntimePatch, live, desired *jobset.JobSet
 	return sets.List(names)
 }
 
-// PatchedFields returns the values in patch that a later patch could overwrite, keyed by field name. See IgnoredChanges
-// for the name format.
+// PatchedFields returns the values in patch that a later patch could overwrite, keyed by field
+// name. See IgnoredChanges for the name format.
 func PatchedFields(patch *trainer.RuntimePatch) map[string]any {
 	fields := map[string]any{}
 	walkPatch("", patchToUnstructuredMap(patch), nil, nil, func(name string, value, _, _ any) {
@@ -72,8 +72,8 @@ var pathReplacer = strings.NewReplacer(
 	"].template.metadata", "].metadata",
 )
 
-// walkPatch calls visit for each leaf value in a patch, along with the corresponding values in the JobSets a and b. It
-// assumes that a patch has the same structure as a JobSet.
+// walkPatch calls visit for each leaf value in a patch, along with the corresponding values in the
+// JobSets a and b. It assumes that a patch has the same structure as a JobSet.
 func walkPatch(path string, patch, a, b map[string]any, visit func(name string, patch, a, b any)) {
 	leaf := func(path string, patch, a, b any) {
 		visit(strings.TrimPrefix(pathReplacer.Replace(path), "."), patch, a, b)

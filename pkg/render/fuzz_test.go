@@ -14,8 +14,8 @@ import (
 	"github.com/trainjob/controller/pkg/workerhook"
 )
 
-// FuzzRender checks that Render does not panic, does not modify its inputs, is deterministic, and returns only
-// objects that the TrainJob owns in its namespace.
+// FuzzRender checks that Render does not panic, does not modify its inputs, is deterministic, and
+// returns only objects that the TrainJob owns in its namespace.
 func FuzzRender(f *testing.F) {
 	for _, name := range yamlFiles(f, defaultRuntimes) {
 		f.Add(`{"trainer":{"numNodes":2,"resourcesPerNode":{"limits":{"nvidia.com/gpu":2}}}}`, toJSON(f, loadRuntime(f, trainJob(), name).Spec))

@@ -8,9 +8,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// PatchesHash returns the hash of spec.runtimePatches that is stored on the JobSet. As long as the hash is
-// unchanged, suspending and resuming do not modify the pod templates. The hash is computed from the patches rather than
-// the rendered JobSet, so it is not affected by controller upgrades.
+// PatchesHash returns the hash of spec.runtimePatches that is stored on the JobSet. As long as the
+// hash is unchanged, suspending and resuming do not modify the pod templates. The hash is computed
+// from the patches rather than the rendered JobSet, so it is not affected by controller upgrades.
 //
 // The hash ignores `time` and empty entries, and depends on the order of the entries.
 func PatchesHash(patches []trainer.RuntimePatch) string {

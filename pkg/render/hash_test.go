@@ -51,8 +51,8 @@ func TestPatchesHash(t *testing.T) {
 	}
 }
 
-// TestPatchesHashStability detects changes to the hash, which is stored on JobSets. If a dependency update changes
-// the hash, the controller updates every suspended JobSet after an upgrade.
+// TestPatchesHashStability detects changes to the hash, which is stored on JobSets. If a dependency
+// update changes the hash, the controller updates every suspended JobSet after an upgrade.
 func TestPatchesHashStability(t *testing.T) {
 	job, _ := loadTestdata(t, "torch", "patches")
 	const want = "bde6e1962f8f78e8892edb764fd996f8858abe494c665c89de1d6d4506e1b72e"

@@ -11,12 +11,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// maxMergedItems limits the total size of the lists that a TrainJob's patches merge, because a strategic merge
-// takes quadratic time.
+// maxMergedItems limits the total size of the lists that a TrainJob's patches merge, because a
+// strategic merge takes quadratic time.
 const maxMergedItems = 2000
 
-// unionFields hold objects that have one of several sources or types. The patch's choice replaces the runtime's,
-// because Kubernetes rejects a pod that has both.
+// unionFields hold objects that have one of several sources or types. The patch's choice replaces
+// the runtime's, because Kubernetes rejects a pod that has both.
 var unionFields = sets.New("volumes", "resourceClaims", "env", "valueFrom", "seccompProfile", "appArmorProfile")
 
 // merger holds the state of applying one TrainJob's patches.
@@ -72,8 +72,8 @@ func countItems(value any) int {
 	return count
 }
 
-// retainUnionKeys adds a $retainKeys directive to the unions in a patch, so that the merge removes the other members.
-// name is the field that holds value.
+// retainUnionKeys adds a $retainKeys directive to the unions in a patch, so that the merge removes
+// the other members. name is the field that holds value.
 func retainUnionKeys(name string, value any) {
 	switch value := value.(type) {
 	case []any:

@@ -14,8 +14,9 @@ import (
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-// validateNameLengths rejects names that are far too long to be valid. It runs first, because rendering and validation
-// copy these names into an environment variable or an error for each entry of a list.
+// validateNameLengths rejects names that are far too long to be valid. It runs first, because
+// rendering and validation copy these names into an environment variable or an error for each entry
+// of a list.
 func validateNameLengths(spec *jobset.JobSetSpec) field.ErrorList {
 	tooLong := func(name string) bool { return len(name) > validation.DNS1123SubdomainMaxLength }
 	invalid := func(path *field.Path, name string) field.ErrorList {

@@ -10,7 +10,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// omitFinishedSteps removes the replicated jobs that need not run again from the JobSet, and records them in an annotation.
+// omitFinishedSteps removes the replicated jobs that need not run again from the JobSet, and
+// records them in an annotation.
 func omitFinishedSteps(js *jobset.JobSet, finished []string) {
 	if len(finished) == 0 {
 		return
@@ -34,9 +35,9 @@ func omitFinishedSteps(js *jobset.JobSet, finished []string) {
 	trainjob.SetSkippedSteps(js, skipped)
 }
 
-// omittedBeforeTraining returns the finished steps that an attempt omits if it trains. It keeps a step that mounts a hostPath,
-// because the next pods can run on other nodes. It also keeps a step that depends on a remaining replicated job, because training
-// would no longer wait for that job.
+// omittedBeforeTraining returns the finished steps that an attempt omits if it trains. It keeps a
+// step that mounts a hostPath, because the next pods can run on other nodes. It also keeps a step
+// that depends on a remaining replicated job, because training would no longer wait for that job.
 func omittedBeforeTraining(js *jobset.JobSet, finished []string) sets.Set[string] {
 	roles := trainjob.Roles(js)
 	omitted := sets.New[string]()
@@ -52,7 +53,8 @@ func omittedBeforeTraining(js *jobset.JobSet, finished []string) sets.Set[string
 	return omitted
 }
 
-// omittedAfterTraining returns all replicated jobs but the steps after training, and the servers that those wait for.
+// omittedAfterTraining returns all replicated jobs but the steps after training, and the servers
+// that those wait for.
 func omittedAfterTraining(js *jobset.JobSet) sets.Set[string] {
 	roles := trainjob.Roles(js)
 	required := trainjob.RequiredJobs(js)

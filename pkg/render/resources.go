@@ -7,9 +7,9 @@ import (
 	resourcev1 "k8s.io/api/resource/v1"
 )
 
-// mergeResources merges resourcesPerNode or a patch into a container's resources. If the override sets only the
-// request or only the limit for a resource, and the API server would reject the merged result, both the
-// request and the limit are set to the override's value.
+// mergeResources merges resourcesPerNode or a patch into a container's resources. If the override
+// sets only the request or only the limit for a resource, and the API server would reject the
+// merged result, both the request and the limit are set to the override's value.
 func mergeResources(base, overrides *corev1.ResourceRequirements) {
 	if overrides == nil {
 		return
@@ -36,7 +36,8 @@ func mergeResources(base, overrides *corev1.ResourceRequirements) {
 	}
 }
 
-// RequestMustEqualLimit reports whether a resource cannot be overcommitted. This applies to extended resources and huge pages.
+// RequestMustEqualLimit reports whether a resource cannot be overcommitted. This applies to
+// extended resources and huge pages.
 func RequestMustEqualLimit(name corev1.ResourceName) bool {
 	return IsExtendedResource(name) || strings.HasPrefix(string(name), corev1.ResourceHugePagesPrefix)
 }
@@ -46,7 +47,8 @@ func IsExtendedResource(name corev1.ResourceName) bool {
 	return strings.Contains(string(name), "/") && !strings.Contains(string(name), corev1.ResourceDefaultNamespacePrefix)
 }
 
-// IsDevice reports whether a resource is an extended resource, or the implicit resource of a DRA DeviceClass (KEP-5004).
+// IsDevice reports whether a resource is an extended resource, or the implicit resource of a DRA
+// DeviceClass (KEP-5004).
 func IsDevice(name corev1.ResourceName) bool {
 	return IsExtendedResource(name) || strings.HasPrefix(string(name), resourcev1.ResourceDeviceClassPrefix)
 }

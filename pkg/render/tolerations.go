@@ -9,9 +9,9 @@ import (
 
 // mergeTolerations combines a pod's tolerations with those of a patch, in linear time. It may modify base.
 //
-// Tolerations conflict only over how long a pod stays on a node with a NoExecute taint. Kubernetes uses the first one
-// that matches, so those of the patch come first. The ones that they override are also removed, because JobSet does not
-// keep the order when it resumes a Job.
+// Tolerations conflict only over how long a pod stays on a node with a NoExecute taint. Kubernetes
+// uses the first one that matches, so those of the patch come first. The ones that they override
+// are also removed, because JobSet does not keep the order when it resumes a Job.
 func mergeTolerations(base, patch []corev1.Toleration) []corev1.Toleration {
 	if len(patch) == 0 {
 		return base

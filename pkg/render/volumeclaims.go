@@ -14,13 +14,14 @@ import (
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-// maxVolumeClaims limits the claims that the controller creates for a TrainJob, because each costs an API request per attempt.
+// maxVolumeClaims limits the claims that the controller creates for a TrainJob, because each costs
+// an API request per attempt.
 const maxVolumeClaims = 50
 
 var volumeClaimPoliciesPath = field.NewPath("spec", "template", "spec", "volumeClaimPolicies")
 
-// ValidateVolumeClaims checks that each template in volumeClaimPolicies is mounted, and shares its name with neither a volume
-// nor another template.
+// ValidateVolumeClaims checks that each template in volumeClaimPolicies is mounted, and shares its
+// name with neither a volume nor another template.
 func ValidateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
 	mounts := sets.New[string]()
 	volumes := sets.New[string]()
@@ -54,8 +55,9 @@ func ValidateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
 	return errs
 }
 
-// extractVolumeClaims replaces the JobSet's volumeClaimPolicies with plain volumes, and returns the claims that they refer to.
-// The claims are those that JobSet would create, except that they outlive the JobSet.
+// extractVolumeClaims replaces the JobSet's volumeClaimPolicies with plain volumes, and returns the
+// claims that they refer to. The claims are those that JobSet would create, except that they
+// outlive the JobSet.
 func extractVolumeClaims(js *jobset.JobSet, job *trainer.TrainJob) ([]*corev1.PersistentVolumeClaim, field.ErrorList) {
 	if errs := ValidateVolumeClaims(&js.Spec); len(errs) > 0 {
 		return nil, errs

@@ -58,7 +58,8 @@ func TestXGBoostInKatibTrial(t *testing.T) {
 	}
 }
 
-// newXGBoostPod returns the command of the only pod in one of two replicas, which prints its index and an argument.
+// newXGBoostPod returns the command of the only pod in one of two replicas, which prints its index
+// and an argument.
 func newXGBoostPod(t *testing.T, replica, trackerPort, timeoutSeconds int) *exec.Cmd {
 	t.Helper()
 	if _, err := exec.LookPath("python3"); err != nil {

@@ -64,7 +64,8 @@ func (s *crdSchema) leafPaths(at []string) [][]string {
 	return all
 }
 
-// itemNames maps each list field to the name of its item in the test runtime. A patch must use the same name to match the item.
+// itemNames maps each list field to the name of its item in the test runtime. A patch must use the
+// same name to match the item.
 var itemNames = map[string]string{"replicatedJobs": "node", "containers": "node", "initContainers": "init"}
 
 // document returns a minimal JSON document that sets the field at path to value.
@@ -118,8 +119,9 @@ func valuesAt(tree any, path []string) []any {
 
 func isZero(value any) bool { return value == nil || value == false || value == 0.0 }
 
-// TestZeroValuePatches sets each boolean and numeric field that a patch supports, and resets it to zero with a
-// second patch. As in Kubeflow Trainer, a zero value has no effect if the API type cannot distinguish it from an omitted field.
+// TestZeroValuePatches sets each boolean and numeric field that a patch supports, and resets it to
+// zero with a second patch. As in Kubeflow Trainer, a zero value has no effect if the API type
+// cannot distinguish it from an omitted field.
 func TestZeroValuePatches(t *testing.T) {
 	root := specSchema(t, "trainjobs").Properties["runtimePatches"].Items.Properties["trainingRuntimeSpec"]
 	tried := map[string]bool{}

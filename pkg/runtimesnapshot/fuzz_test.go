@@ -60,8 +60,9 @@ func TestRoundTripAllFields(t *testing.T) {
 	}
 }
 
-// FuzzDecode checks that Decode never panics, and that any accepted input round-trips without loss. Run it with
-// -fuzzminimizetime 10x; otherwise, most of the time is spent minimizing the large seeds.
+// FuzzDecode checks that Decode never panics, and that any accepted input round-trips without loss.
+// Run it with -fuzzminimizetime 10x; otherwise, most of the time is spent minimizing the large
+// seeds.
 func FuzzDecode(f *testing.F) {
 	job := builders.TrainJob("a")
 	for _, spec := range []trainer.TrainingRuntimeSpec{builders.TorchSpec(), builders.MPISpec(), builders.InitializerSpec()} {

@@ -90,7 +90,8 @@ func Reference(cm *corev1.ConfigMap) *trainer.RuntimeSnapshotReference {
 	return &trainer.RuntimeSnapshotReference{Name: cm.Name, UID: cm.UID, Digest: Digest(cm.Data[DataKey])}
 }
 
-// VerifyDigest returns an error if cm has the recorded UID but its data no longer matches the recorded digest.
+// VerifyDigest returns an error if cm has the recorded UID but its data no longer matches the
+// recorded digest.
 func VerifyDigest(cm *corev1.ConfigMap, recorded *trainer.RuntimeSnapshotReference) error {
 	if recorded == nil || recorded.UID != cm.UID {
 		return nil

@@ -29,7 +29,8 @@ func getArgs(runtime *Runtime) []string {
 	return runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Args
 }
 
-// TestRoundTripUnicode tests each code point in four positions: alone, mid-string, at the end of a line, and in a map key.
+// TestRoundTripUnicode tests each code point in four positions: alone, mid-string, at the end of a
+// line, and in a map key.
 func TestRoundTripUnicode(t *testing.T) {
 	const step = 0x800
 	for first := rune(0); first <= utf8.MaxRune; first += step {

@@ -13,7 +13,8 @@ import (
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-// IncludesTraining reports whether the given finished jobs include training, and a later step such as an upload waits for it.
+// IncludesTraining reports whether the given finished jobs include training, and a later step such
+// as an upload waits for it.
 func IncludesTraining(js *jobset.JobSet, finished []string) bool {
 	roles := Roles(js)
 	awaited := AwaitedJobs(js)
@@ -35,7 +36,8 @@ const (
 	maxSnapshotDigest = 128
 )
 
-// NewFinishedSteps returns the status.finishedSteps for steps that are valid for a JobSet, or nil if there are none.
+// NewFinishedSteps returns the status.finishedSteps for steps that are valid for a JobSet, or nil
+// if there are none.
 func NewFinishedSteps(js *jobset.JobSet, names []string) *trainer.FinishedSteps {
 	if len(names) == 0 {
 		return nil
@@ -48,7 +50,8 @@ func NewFinishedSteps(js *jobset.JobSet, names []string) *trainer.FinishedSteps 
 	}
 }
 
-// RecordedSteps returns the steps in status.finishedSteps that are valid for a JobSet, given the digests in its annotations.
+// RecordedSteps returns the steps in status.finishedSteps that are valid for a JobSet, given the
+// digests in its annotations.
 func RecordedSteps(status *trainer.TrainJobStatus, js *jobset.JobSet) []string {
 	record := status.FinishedSteps
 	if record == nil || record.ClaimsDigest != js.Annotations[trainer.AnnotationClaimsDigest] {

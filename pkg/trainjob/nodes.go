@@ -5,7 +5,8 @@ import trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 // maxAvoidedNodes limits the preference against nodes, which has no effect once it covers all free nodes.
 const maxAvoidedNodes = 3
 
-// AvoidedNodes returns the names of the nodes that the pods prefer not to use, oldest first. recovery may be nil.
+// AvoidedNodes returns the names of the nodes that the pods prefer not to use, oldest first.
+// recovery may be nil.
 func AvoidedNodes(recovery *trainer.RecoveryStatus) []string {
 	names := nodeNames(recovery, func(node trainer.AvoidedNode) bool { return !node.Excluded })
 

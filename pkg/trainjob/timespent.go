@@ -37,8 +37,8 @@ func SuspensionFailed(status *trainer.TrainJobStatus) bool {
 	return status.State == trainer.TrainJobSuspended && status.Reason == trainer.ReasonSuspensionFailed
 }
 
-// IsRestarting reports whether a TrainJob is Pending or initializing because of a failure, rather than because it was created
-// or resumed.
+// IsRestarting reports whether a TrainJob is Pending or initializing because of a failure, rather
+// than because it was created or resumed.
 func IsRestarting(status *trainer.TrainJobStatus) bool {
 	f := status.LastFailure
 	starting := status.State == trainer.TrainJobPending || status.Initializing

@@ -17,8 +17,8 @@ import (
 
 const validationDocPath = "../../docs/reference/validation.md"
 
-// TestRuleTablesInDocs checks that the tables in docs/reference/validation.md match the rule examples and the CRDs.
-// It also checks the example messages that the page links to.
+// TestRuleTablesInDocs checks that the tables in docs/reference/validation.md match the rule
+// examples and the CRDs. It also checks the example messages that the page links to.
 func TestRuleTablesInDocs(t *testing.T) {
 	const begin, end = "<!-- BEGIN GENERATED RULES. Run make generate-docs to update. -->\n", "<!-- END GENERATED RULES -->"
 	var want, examples strings.Builder
@@ -95,7 +95,8 @@ func schemaTable(t *testing.T) string {
 	return b.String()
 }
 
-// TestCELRuleLength limits the length of CEL rules for readability. Longer checks should be implemented in the webhook.
+// TestCELRuleLength limits the length of CEL rules for readability. Longer checks should be
+// implemented in the webhook.
 func TestCELRuleLength(t *testing.T) {
 	const maxLength = 300
 	for _, resource := range []string{"trainjobs", "trainingruntimes", "clustertrainingruntimes"} {

@@ -25,8 +25,8 @@ type input struct {
 	Metadata *metav1.ObjectMeta
 }
 
-// randomInput returns a random input. Names are chosen from small sets, so that TrainJobs, patches and runtimes
-// often match.
+// randomInput returns a random input. Names are chosen from small sets, so that TrainJobs, patches
+// and runtimes often match.
 func randomInput(seed int64) *input {
 	names := []string{"node", "launcher", "dataset-initializer", "model-initializer", "", "Ä=/"}
 	steps := []string{trainer.StepTrainer, trainer.StepDatasetInitializer, trainer.StepModelInitializer, "other", ""}

@@ -16,7 +16,8 @@ import (
 // maxObjectBytes is etcd's default request size limit.
 const maxObjectBytes = 3 << 19
 
-// validateJobSet checks the size of a JobSet. It also validates cross-field references, as the JobSet webhook does.
+// validateJobSet checks the size of a JobSet. It also validates cross-field references, as the
+// JobSet webhook does.
 func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	spec := &js.Spec
 	errs := render.ValidateVolumeClaims(spec)
@@ -53,7 +54,8 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 		checkReferences(templatePath.Child("coordinator", "replicatedJob"), spec.Coordinator.ReplicatedJob)
 	}
 
-	// The rendered JobSet can exceed the etcd size limit even if the runtime and the TrainJob are each within it.
+	// The rendered JobSet can exceed the etcd size limit even if the runtime and the TrainJob are
+	// each within it.
 	if data, _ := json.Marshal(js); len(data) > maxObjectBytes {
 		errs = append(errs, field.Invalid(templatePath, len(data), fmt.Sprintf(
 			"the JobSet would exceed the API server's limit of %d bytes: shorten the commands, arguments and environment variables",

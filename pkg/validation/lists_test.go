@@ -12,7 +12,8 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// listAppenders holds functions for building runtimes with long lists. Each function appends one item, which may be invalid.
+// listAppenders holds functions for building runtimes with long lists. Each function appends one
+// item, which may be invalid.
 var listAppenders = map[string]func(spec *trainer.TrainingRuntimeSpec, i int){
 	"tolerations": func(spec *trainer.TrainingRuntimeSpec, i int) {
 		pod := getPodSpec(spec, "node")

@@ -12,8 +12,8 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// FuzzHandler sends arbitrary bodies to every path. The handler must not panic, and must return either a valid
-// AdmissionReview with the request's UID or a 400 response with a message.
+// FuzzHandler sends arbitrary bodies to every path. The handler must not panic, and must return
+// either a valid AdmissionReview with the request's UID or a 400 response with a message.
 func FuzzHandler(f *testing.F) {
 	review := func(request string) []byte {
 		return []byte(`{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":` + request + `}`)

@@ -138,7 +138,8 @@ func (f fixture) review(
 	return decodeResponse(t, post(t, f.handler, path, body), "a-review")
 }
 
-// runtimeWithVersion returns the ClusterTrainingRuntime "torch" with the given resource version and trainer job name.
+// runtimeWithVersion returns the ClusterTrainingRuntime "torch" with the given resource version and
+// trainer job name.
 func runtimeWithVersion(version, job string) *trainer.ClusterTrainingRuntime {
 	spec := builders.TorchSpec()
 	spec.Template.Spec.ReplicatedJobs[0].Name = job
@@ -284,7 +285,8 @@ func TestValidateAddedQueueLabel(t *testing.T) {
 	}
 }
 
-// The API server does not call the webhook for a change of labels, so any user can make a stored TrainJob oversized.
+// The API server does not call the webhook for a change of labels, so any user can make a stored
+// TrainJob oversized.
 func TestUpdateOversizedTrainJob(t *testing.T) {
 	many := func(count int) map[string]string {
 		entries := map[string]string{}

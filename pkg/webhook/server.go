@@ -18,9 +18,11 @@ import (
 const (
 	// readTimeout is short because the API server sends the whole request immediately.
 	readTimeout = 3 * time.Second
-	// idleTimeout exceeds the API server's idle timeout, so that the API server never reuses a connection that is being closed.
+	// idleTimeout exceeds the API server's idle timeout, so that the API server never reuses a
+	// connection that is being closed.
 	idleTimeout = 3 * time.Minute
-	// shutdownTimeout exceeds the timeout in the webhook configurations, so that in-flight requests can finish.
+	// shutdownTimeout exceeds the timeout in the webhook configurations, so that in-flight requests
+	// can finish.
 	shutdownTimeout = 10 * time.Second
 	// maxConnections bounds the memory of all connections to about 128 MiB.
 	maxConnections = 512
@@ -70,7 +72,8 @@ func Serve(
 		IdleTimeout:    idleTimeout,
 		MaxHeaderBytes: 4 << 10,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			// Avoid SetKeepAlivesEnabled(false): it also closes idle connections, which races with new requests.
+			// Avoid SetKeepAlivesEnabled(false): it also closes idle connections, which races with
+			// new requests.
 			if s.draining.Load() {
 				w.Header().Set("Connection", "close")
 			}

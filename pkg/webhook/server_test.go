@@ -193,7 +193,8 @@ func TestSlowClients(t *testing.T) {
 	}
 }
 
-// A client that sends many incomplete large requests must not exhaust the semaphore and block requests from the API server.
+// A client that sends many incomplete large requests must not exhaust the semaphore and block
+// requests from the API server.
 func TestLargeBodyPerClientLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newTestHandler(allowAll)

@@ -46,7 +46,8 @@ type Config struct {
 	Runtimes        trainerlisters.TrainingRuntimeLister
 	TrainJobs       trainerlisters.TrainJobLister
 	Snapshots       corelisters.ConfigMapLister
-	// Trainer and ConfigMaps are used to read from the API server, bypassing the cache, before a request is denied.
+	// Trainer and ConfigMaps are used to read from the API server, bypassing the cache, before a
+	// request is denied.
 	Trainer    trainerclient.TrainerV1alpha1Interface
 	ConfigMaps corev1client.ConfigMapsGetter
 
@@ -102,7 +103,8 @@ func validateRuntime(_ context.Context, request *admissionv1.AdmissionRequest) (
 	return toResponse(kind, runtime, validation.ValidateRuntime(&runtime.ObjectMeta, &runtime.Spec))
 }
 
-// runtimeKind returns the kind of the runtime in a request, or an error if the request is for another resource.
+// runtimeKind returns the kind of the runtime in a request, or an error if the request is for
+// another resource.
 func runtimeKind(request *admissionv1.AdmissionRequest) (string, error) {
 	if request.Resource.Resource == "clustertrainingruntimes" {
 		return trainer.ClusterTrainingRuntimeKind, nil
@@ -126,8 +128,9 @@ type object[T any] interface {
 	GetObjectKind() schema.ObjectKind
 }
 
-// decodeObject decodes an object of a request. Unknown fields are ignored, because the CRD can be newer than the controller.
-// It returns a RequestEntityTooLarge error if the object exceeds untrusted.MaxDecodedBytes.
+// decodeObject decodes an object of a request. Unknown fields are ignored, because the CRD can be
+// newer than the controller. It returns a RequestEntityTooLarge error if the object exceeds
+// untrusted.MaxDecodedBytes.
 func decodeObject[T any, P object[T]](raw []byte, field, kind, namespace string) (P, error) {
 	obj := P(new(T))
 	err := untrusted.Unmarshal(raw, (*T)(obj))
@@ -152,7 +155,8 @@ func decodeObject[T any, P object[T]](raw []byte, field, kind, namespace string)
 // errRepair reports an update that makes a stored TrainJob decodable again.
 var errRepair = errors.New("the stored TrainJob cannot be decoded")
 
-// decodeTrainJobs decodes the TrainJobs in a request. old is nil on create. It returns errRepair if only the old one is malformed.
+// decodeTrainJobs decodes the TrainJobs in a request. old is nil on create. It returns errRepair if
+// only the old one is malformed.
 func decodeTrainJobs(request *admissionv1.AdmissionRequest) (old, job *trainer.TrainJob, err error) {
 	job, err = decodeObject[trainer.TrainJob](request.Object.Raw, "object", trainer.TrainJobKind, request.Namespace)
 	if err != nil || request.Operation != admissionv1.Update {
@@ -167,8 +171,8 @@ func decodeTrainJobs(request *admissionv1.AdmissionRequest) (old, job *trainer.T
 	return old, job, err
 }
 
-// onlySuspends reports whether a request suspends a TrainJob and changes nothing else in its spec. It does not decode the
-// fields, so it works for a TrainJob of any size.
+// onlySuspends reports whether a request suspends a TrainJob and changes nothing else in its spec.
+// It does not decode the fields, so it works for a TrainJob of any size.
 func onlySuspends(request *admissionv1.AdmissionRequest) bool {
 	var old, job struct {
 		Spec map[string]json.RawMessage `json:"spec"`

@@ -18,8 +18,8 @@ const (
 	MountPath = "/var/run/trainjob-hook"
 	// Executable is the file that torchrun must start instead of Python. It requires /bin/sh.
 	Executable = MountPath + "/python"
-	// ExecutableWithoutShell is like Executable, but is interpreted by the binary that runs torchrun. It fails if that binary
-	// is an emulator, as for an amd64 image on an Arm laptop.
+	// ExecutableWithoutShell is like Executable, but is interpreted by the binary that runs
+	// torchrun. It fails if that binary is an emulator, as for an amd64 image on an Arm laptop.
 	ExecutableWithoutShell = MountPath + "/python-without-shell"
 	// Sampler is the Python script that samples the stacks of the workers in its container.
 	Sampler = MountPath + "/trainjob_sampler.py"

@@ -21,7 +21,8 @@ import (
 // numPods is the number of pods in a podNetwork.
 const numPods = 4
 
-// podNetwork runs the preflight binary for each pod in its own network namespace. A bridge connects the namespaces.
+// podNetwork runs the preflight binary for each pod in its own network namespace. A bridge connects
+// the namespaces.
 type podNetwork struct {
 	t   *testing.T
 	dir string
@@ -85,7 +86,8 @@ func (n *podNetwork) drop(index int, match string) {
 	n.shell(n.pids[index], `nft 'add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in iif eth0 `+match+` drop'`)
 }
 
-// run runs preflight on all pods and returns their reports. Like a Job, it terminates all pods when one fails.
+// run runs preflight on all pods and returns their reports. Like a Job, it terminates all pods when
+// one fails.
 func (n *podNetwork) run(path string, timeout time.Duration) []report.Report {
 	n.t.Helper()
 	ctx, terminate := context.WithCancel(n.t.Context())
@@ -151,7 +153,8 @@ func TestUnreachablePod(t *testing.T) {
 			}
 		}
 	}
-	// The cases only wait for timeouts, so they all run at once, which t.Parallel would not allow on a small machine.
+	// The cases only wait for timeouts, so they all run at once, which t.Parallel would not allow
+	// on a small machine.
 	var cases sync.WaitGroup
 	defer cases.Wait()
 	for name, tc := range map[string]struct {
@@ -194,7 +197,8 @@ if sys.argv[0].endswith("allreduce.py"):
     torch.distributed.all_reduce = lambda *args, **kwargs: time.sleep(3600)
 `
 
-// TestFaultyPodWithRealPyTorch puts a faulty pod at each position five times. Run it with "make test-long SUITE=pytorch".
+// TestFaultyPodWithRealPyTorch puts a faulty pod at each position five times. Run it with "make
+// test-long SUITE=pytorch".
 func TestFaultyPodWithRealPyTorch(t *testing.T) {
 	frameworks := os.Getenv("TRAINJOB_E2E_FRAMEWORKS")
 	if frameworks == "" {

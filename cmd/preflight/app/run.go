@@ -20,8 +20,8 @@ import (
 
 const (
 	envPrefix = "PREFLIGHT_"
-	// maxTerminationMessageBytes is the size limit of the compact report. The kubelet divides 12 KiB among the
-	// containers of a pod, and truncates longer messages.
+	// maxTerminationMessageBytes is the size limit of the compact report. The kubelet divides 12
+	// KiB among the containers of a pod, and truncates longer messages.
 	maxTerminationMessageBytes = 1536
 )
 
@@ -101,7 +101,8 @@ func (o *options) applyEnvironment(flags *pflag.FlagSet) error {
 
 	for _, entry := range o.Environ {
 		name, _, _ := strings.Cut(entry, "=")
-		// Ignore the service link variables that the kubelet injects for any Service whose name starts with "preflight".
+		// Ignore the service link variables that the kubelet injects for any Service whose name
+		// starts with "preflight".
 		serviceLink := strings.Contains(name, "_PORT") || strings.Contains(name, "_SERVICE_")
 		if strings.HasPrefix(name, envPrefix) && !known[name] && !serviceLink {
 			o.Logf("ignoring unknown environment variable %s", name)

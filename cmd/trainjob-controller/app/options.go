@@ -248,7 +248,8 @@ func (o *Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-// isValidKind reports whether kind is a valid CRD kind. Kinds are case-sensitive, so a lowercase kind would never match.
+// isValidKind reports whether kind is a valid CRD kind. Kinds are case-sensitive, so a lowercase
+// kind would never match.
 func isValidKind(kind schema.GroupKind) bool {
 	lower := strings.ToLower(kind.Kind)
 	return len(validation.IsDNS1035Label(lower)) == 0 && kind.Kind[0] != lower[0] && len(validation.IsDNS1123Subdomain(kind.Group)) == 0

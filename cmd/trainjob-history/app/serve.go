@@ -32,7 +32,8 @@ func serveHealth(ctx context.Context, address string, mux *http.ServeMux, ready 
 	return serve(ctx, "bind-address", &http.Server{Addr: address, Handler: mux}, 0)
 }
 
-// These limits bound the memory of web connections to about 128 MiB. The headers can hold a session cookie and a token.
+// These limits bound the memory of web connections to about 128 MiB. The headers can hold a session
+// cookie and a token.
 const (
 	maxWebConnections = 160
 	maxWebHeaderBytes = 28 << 10
@@ -78,8 +79,8 @@ type keyPair struct {
 	pair     *tls.Certificate
 }
 
-// get returns the certificate, reloading it at most once per certReloadInterval. If the reload fails, for example
-// in the middle of a rotation, it returns the previous certificate.
+// get returns the certificate, reloading it at most once per certReloadInterval. If the reload
+// fails, for example in the middle of a rotation, it returns the previous certificate.
 func (k *keyPair) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -16,13 +16,15 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// The limits on each git command. It would wait forever for a named pipe in .git, and a few objects can describe a huge tree.
+// The limits on each git command. It would wait forever for a named pipe in .git, and a few objects
+// can describe a huge tree.
 const (
 	gitTimeout        = 30 * time.Second
 	maxGitOutputBytes = 256 << 20
 )
 
-// checkout is what git has recorded about a working tree. It is empty if git is not installed or cannot read the repository.
+// checkout is what git has recorded about a working tree. It is empty if git is not installed or
+// cannot read the repository.
 type checkout struct {
 	// excludeFile is the path of info/exclude, which a worktree or a submodule keeps elsewhere.
 	excludeFile string
@@ -36,9 +38,10 @@ type checkout struct {
 
 // readCheckout reads the repository whose working tree is root.
 //
-// A repository's configuration can name commands, which git runs when it reads the index or an object, or compares a file.
-// So git sees that configuration only to locate the repository. It reads the rest with an empty common directory, which is
-// where it looks for the configuration and the hooks, and never compares files.
+// A repository's configuration can name commands, which git runs when it reads the index or an
+// object, or compares a file. So git sees that configuration only to locate the repository. It
+// reads the rest with an empty common directory, which is where it looks for the configuration and
+// the hooks, and never compares files.
 func readCheckout(ctx context.Context, root string) checkout {
 	c := checkout{tracked: sets.New[string](), committed: map[string]string{}}
 	locate := func(args ...string) string {
@@ -103,7 +106,8 @@ func git(ctx context.Context, dir string, env []string, args ...string) string {
 	ctx, cancel := context.WithTimeout(ctx, gitTimeout)
 	defer cancel()
 
-	// The user's own configuration can enable a file system monitor by a relative path, which is in the directory.
+	// The user's own configuration can enable a file system monitor by a relative path, which is in
+	// the directory.
 	cmd := exec.CommandContext(ctx, "git", append([]string{"-C", dir, "-c", "core.fsmonitor="}, args...)...)
 	cmd.Env = append(os.Environ(), env...)
 	out := &limitedBuffer{limit: maxGitOutputBytes}
@@ -130,8 +134,9 @@ func globalExcludeFile(ctx context.Context) string {
 	return filepath.Join(home, ".config", "git", "ignore")
 }
 
-// Commit returns the ID of the git commit that is checked out, or "" if the directory has no files in it. modified reports
-// whether a selected file is new or differs from the commit, or a committed file has been deleted.
+// Commit returns the ID of the git commit that is checked out, or "" if the directory has no files
+// in it. modified reports whether a selected file is new or differs from the commit, or a committed
+// file has been deleted.
 func (d *Directory) Commit() (id string, modified bool) {
 	top := d.repositories[0]
 	if len(d.committedFiles(top)) == 0 {

@@ -19,12 +19,12 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// modTime is the time of all entries, so that the same files yield the same archive. Python cannot build a wheel from
-// files that are older than 1980.
+// modTime is the time of all entries, so that the same files yield the same archive. Python cannot
+// build a wheel from files that are older than 1980.
 var modTime = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
 
-// Pack returns the selected files as a gzip-compressed tar archive. It stops with a *TooLargeError as soon as the archive
-// exceeds limit bytes.
+// Pack returns the selected files as a gzip-compressed tar archive. It stops with a *TooLargeError
+// as soon as the archive exceeds limit bytes.
 func (d *Directory) Pack(limit int) ([]byte, error) {
 	out := &limitedBuffer{limit: limit}
 

@@ -1,2 +1,3 @@
-// Package cluster reads and watches a TrainJob with its objects, and runs commands in its pods, with the user's permissions.
+// Package cluster reads and watches a TrainJob with its objects, and runs commands in its pods,
+// with the user's permissions.
 package cluster

@@ -25,7 +25,8 @@ func DescribeError(err error) string {
 	return output.TextIf(apierrors.IsForbidden(err), "permission denied: ") + err.Error()
 }
 
-// IsOutage reports whether a request failed because of the connection or of a temporary problem of the API server.
+// IsOutage reports whether a request failed because of the connection or of a temporary problem of
+// the API server.
 func IsOutage(err error) bool {
 	if _, ok := errors.AsType[net.Error](err); ok || errors.Is(err, io.ErrUnexpectedEOF) || utilnet.IsHTTP2ConnectionLost(err) {
 		return true

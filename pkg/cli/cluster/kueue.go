@@ -39,12 +39,14 @@ type workload struct {
 	} `json:"status"`
 }
 
-// HasKueuePatch reports whether Kueue has seen a TrainJob. Kueue patches every new TrainJob, even one that it does not manage.
+// HasKueuePatch reports whether Kueue has seen a TrainJob. Kueue patches every new TrainJob, even
+// one that it does not manage.
 func HasKueuePatch(job *trainer.TrainJob) bool {
 	return slices.ContainsFunc(job.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool { return p.Manager == trainer.ManagerKueue })
 }
 
-// ReadWorkload sets o.Queue from the TrainJob's Kueue Workload. If it finds none, o.Queue has only the name of the queue, or is nil.
+// ReadWorkload sets o.Queue from the TrainJob's Kueue Workload. If it finds none, o.Queue has only
+// the name of the queue, or is nil.
 func (c *Client) ReadWorkload(ctx context.Context, o *inspect.Objects) (err error) {
 	name := o.Job.Labels[trainer.LabelKueueQueueName]
 	switch {

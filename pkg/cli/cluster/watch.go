@@ -45,9 +45,9 @@ type watchCache struct {
 	err error
 }
 
-// Follow calls step about once per second, and whenever a watched object changes. It stops when step returns true or an
-// error, or when ctx is canceled. While Follow is running, get and list requests are served from watch caches. On a
-// connection error, it prints a warning and retries.
+// Follow calls step about once per second, and whenever a watched object changes. It stops when
+// step returns true or an error, or when ctx is canceled. While Follow is running, get and list
+// requests are served from watch caches. On a connection error, it prints a warning and retries.
 func (c *Client) Follow(ctx context.Context, warnings io.Writer, step func(context.Context) (done bool, err error)) error {
 	ctx, stopWatches := context.WithCancel(ctx)
 	defer stopWatches()
@@ -81,7 +81,8 @@ func (c *Client) Follow(ctx context.Context, warnings io.Writer, step func(conte
 	}
 }
 
-// list returns the selected objects, sorted by name. resource is the cache key, so it must uniquely identify the client.
+// list returns the selected objects, sorted by name. resource is the cache key, so it must uniquely
+// identify the client.
 func list[T any, L runtime.Object](
 	ctx context.Context, c *Client, resource string, client listWatcher[L], opts metav1.ListOptions,
 ) ([]T, error) {
@@ -138,7 +139,8 @@ func list[T any, L runtime.Object](
 	return items, nil
 }
 
-// apply updates the cache until the watch ends, and then clears the cache so that the next read starts a new watch.
+// apply updates the cache until the watch ends, and then clears the cache so that the next read
+// starts a new watch.
 func (s *watchCache) apply(changes watch.Interface, byName bool, changed chan<- struct{}) {
 	defer changes.Stop()
 
@@ -152,7 +154,8 @@ func (s *watchCache) apply(changes watch.Interface, byName bool, changed chan<- 
 		s.Lock()
 		s.objects[object.GetUID()] = change.Object
 
-		// A TrainJob with a short TTL can finish and be deleted between two reads. Retain it so callers can read its status.
+		// A TrainJob with a short TTL can finish and be deleted between two reads. Retain it so
+		// callers can read its status.
 		final := change.Type == watch.Deleted && byName && isJob && trainjob.IsFinished(job)
 		if change.Type == watch.Deleted && !final {
 			delete(s.objects, object.GetUID())

@@ -28,7 +28,8 @@ func (o *Options) SetupJobCommand(cmd *cobra.Command, run func(ctx context.Conte
 	return cmd
 }
 
-// ForEachName calls run for each TrainJob in args. Like kubectl, it prints errors and continues with the next name.
+// ForEachName calls run for each TrainJob in args. Like kubectl, it prints errors and continues
+// with the next name.
 func (o *Options) ForEachName(ctx context.Context, args []string, run func(name string) error) error {
 	var result error
 	for _, arg := range args {

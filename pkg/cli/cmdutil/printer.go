@@ -57,8 +57,8 @@ func (p *Printer) printChange(job *trainer.TrainJob, operation string) error {
 	return p.PrintView(job, nil, job.Name)
 }
 
-// PrintView prints data that describes the named TrainJobs. Without a format, it calls text, and separates consecutive views
-// with an empty line.
+// PrintView prints data that describes the named TrainJobs. Without a format, it calls text, and
+// separates consecutive views with an empty line.
 func (p *Printer) PrintView(data any, text func(io.Writer) error, names ...string) error {
 	switch p.Format() {
 	case "":
@@ -91,7 +91,8 @@ func (p *Printer) PrintData(out io.Writer, data any) error {
 	if err != nil {
 		return err
 	}
-	// json.Marshal does not escape C1 control characters. Escape them here so that the output writer does not strip them.
+	// json.Marshal does not escape C1 control characters. Escape them here so that the output
+	// writer does not strip them.
 	raw = untrusted.EscapeUnprintable(raw)
 	return p.delegate.PrintObj(&runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}, out)
 }

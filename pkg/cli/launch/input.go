@@ -15,8 +15,9 @@ type Streams struct {
 	ExitMarker string
 }
 
-// EndInputAtExit wraps the streams of a command. containerd does not report a command's exit while input is waiting to be read.
-// So a process in the container announces the exit on standard error, and discards the input that is already on its way.
+// EndInputAtExit wraps the streams of a command. containerd does not report a command's exit while
+// input is waiting to be read. So a process in the container announces the exit on standard error,
+// and discards the input that is already on its way.
 func EndInputAtExit(stdin io.Reader, stderr io.Writer) Streams {
 	reader, writer := io.Pipe()
 	go func() {

@@ -1,2 +1,3 @@
-// Package output formats text for a terminal. Much of that text comes from other users' pods, so it removes control characters.
+// Package output formats text for a terminal. Much of that text comes from other users' pods, so it
+// removes control characters.
 package output

@@ -43,7 +43,8 @@ func Pluralize(n int, noun string) string {
 	return fmt.Sprintf("%d %s%s", n, noun, TextIf(n != 1, "s"))
 }
 
-// CollapseWhitespace replaces each run of whitespace with one space, so that untrusted text cannot inject lines or table columns.
+// CollapseWhitespace replaces each run of whitespace with one space, so that untrusted text cannot
+// inject lines or table columns.
 func CollapseWhitespace(text string) string {
 	return strings.Join(strings.Fields(redact.StripControl(text)), " ")
 }

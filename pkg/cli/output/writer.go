@@ -12,14 +12,15 @@ import (
 // controlRegexp matches ANSI control sequences, and control characters other than newline and tab.
 var controlRegexp = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|[^\P{Cc}\n\t]`)
 
-// Writer strips control characters, because much of the output is untrusted text from other users and their pods. It
-// records the first error, so that callers do not need to check each write. It is safe for concurrent use.
+// Writer strips control characters, because much of the output is untrusted text from other users
+// and their pods. It records the first error, so that callers do not need to check each write. It
+// is safe for concurrent use.
 type Writer struct {
 	mu  sync.Mutex
 	out io.Writer
 	err error
-	// showsProgress is true while the cursor is on a line of PrintProgress. It is nil unless out is a terminal, and shared
-	// between the writers of a terminal.
+	// showsProgress is true while the cursor is on a line of PrintProgress. It is nil unless out is
+	// a terminal, and shared between the writers of a terminal.
 	showsProgress *atomic.Bool
 }
 
@@ -33,7 +34,8 @@ const (
 // NewWriter returns a Writer that prints each update of a progress bar on a line of its own.
 func NewWriter(out io.Writer) *Writer { return &Writer{out: out} }
 
-// NewWriters returns the writers for standard output and standard error. They redraw progress bars if isTerminal is true for them.
+// NewWriters returns the writers for standard output and standard error. They redraw progress bars
+// if isTerminal is true for them.
 func NewWriters(out, errOut io.Writer, isTerminal func(any) bool) (stdout, stderr *Writer) {
 	stdout = NewWriter(out)
 	stderr = NewWriter(errOut)
@@ -90,8 +92,9 @@ func (w *Writer) Unfiltered() io.Writer { return w.out }
 // Printf is like fmt.Fprintf. Err returns its error.
 func (w *Writer) Printf(format string, args ...any) { fmt.Fprintf(w, format, args...) }
 
-// StripControlCharacters removes control characters. Unlike redact.StripControl, it preserves formatting characters such as the
-// zero-width joiner, which YAML does not escape, so that printed manifests are not altered.
+// StripControlCharacters removes control characters. Unlike redact.StripControl, it preserves
+// formatting characters such as the zero-width joiner, which YAML does not escape, so that printed
+// manifests are not altered.
 func StripControlCharacters(text string) string {
 	return controlRegexp.ReplaceAllLiteralString(strings.ToValidUTF8(text, "\ufffd"), "")
 }

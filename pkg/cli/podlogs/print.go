@@ -24,7 +24,8 @@ const maxLineBytes = 64 << 10
 // cursorUp is the escape sequence with which tqdm returns to a progress bar that has a position.
 const cursorUp = "\x1b[A"
 
-// logPrinter prints the log of one container. It can continue with another response, without repeating or omitting a line.
+// logPrinter prints the log of one container. It can continue with another response, without
+// repeating or omitting a line.
 type logPrinter struct {
 	out    *output.Writer
 	prefix string
@@ -32,7 +33,8 @@ type logPrinter struct {
 	printed logPosition
 }
 
-// logPosition is a position in a log. Several lines can have the same time, and one line can hold many updates of a progress bar.
+// logPosition is a position in a log. Several lines can have the same time, and one line can hold
+// many updates of a progress bar.
 type logPosition struct {
 	time time.Time
 	// bytes counts from the first line with that time.
@@ -67,7 +69,8 @@ func printLog(ctx context.Context, c *cluster.Client, pod string, options corev1
 	return printer.print(response)
 }
 
-// print prints a response whose lines start with timestamps. It uses one write per line, so that logs can be interleaved.
+// print prints a response whose lines start with timestamps. It uses one write per line, so that
+// logs can be interleaved.
 func (p *logPrinter) print(response io.Reader) error {
 	reader := bufio.NewReader(response)
 	atLineStart := true
@@ -120,8 +123,8 @@ func (p *logPrinter) printSegment(segment string) error {
 	return p.out.PrintProgress(p.prefix + text)
 }
 
-// readSegment reads through the next newline or carriage return, or up to maxLineBytes. It drops a segment that an error
-// interrupts, because the next response has all of it.
+// readSegment reads through the next newline or carriage return, or up to maxLineBytes. It drops a
+// segment that an error interrupts, because the next response has all of it.
 func readSegment(reader *bufio.Reader) (string, error) {
 	var segment strings.Builder
 	for segment.Len() < maxLineBytes {
@@ -149,8 +152,8 @@ func readSegment(reader *bufio.Reader) (string, error) {
 	return segment.String(), nil
 }
 
-// Print prints logs one after another, and reports whether it could read all of them. It returns an error that affects all logs,
-// and prints any other.
+// Print prints logs one after another, and reports whether it could read all of them. It returns an
+// error that affects all logs, and prints any other.
 func (l *Selection) Print(ctx context.Context, c *cluster.Client, containers []Container, indexes inspect.Indexes) (complete bool, _ error) {
 	complete = true
 	for _, container := range containers {

@@ -89,7 +89,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// expandEnv resolves a container's environment as the kubelet does. Every field reference resolves to the given value.
+// expandEnv resolves a container's environment as the kubelet does. Every field reference resolves
+// to the given value.
 func expandEnv(container corev1.Container, fieldValue string) map[string]string {
 	values := map[string]string{}
 	for _, env := range container.Env {

@@ -25,8 +25,8 @@ var (
 	}
 )
 
-// convertEnv gives a group's containers the environment variables that Training Operator sets. Like Training Operator,
-// it skips init containers.
+// convertEnv gives a group's containers the environment variables that Training Operator sets. Like
+// Training Operator, it skips init containers.
 func (c *converter) convertEnv(group *podGroup) {
 	reserved := staticEnv
 	if c.source.Spec.ElasticPolicy != nil {
@@ -50,7 +50,8 @@ func (c *converter) convertEnv(group *podGroup) {
 	}
 }
 
-// mergeEnv returns the added variables, followed by the container's own variables that are neither added nor reserved.
+// mergeEnv returns the added variables, followed by the container's own variables that are neither
+// added nor reserved.
 func (c *converter) mergeEnv(added, own []corev1.EnvVar, reserved []string, path *field.Path) []corev1.EnvVar {
 	merged := added
 	overridden := sets.New(reserved...)
@@ -115,8 +116,8 @@ func (c *converter) operatorEnv() []corev1.EnvVar {
 	)
 }
 
-// rendezvousEnv returns the index and the address of pod 0, for the TrainJobs in which the controller does not set them.
-// indexAnnotation is the pod annotation that holds the index.
+// rendezvousEnv returns the index and the address of pod 0, for the TrainJobs in which the
+// controller does not set them. indexAnnotation is the pod annotation that holds the index.
 func (c *converter) rendezvousEnv(indexAnnotation string) []corev1.EnvVar {
 	fromAnnotation := func(key string) *corev1.EnvVarSource {
 		return &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: fmt.Sprintf("metadata.annotations['%s']", key)}}

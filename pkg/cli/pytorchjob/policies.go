@@ -21,7 +21,8 @@ import (
 	"github.com/trainjob/controller/pkg/validation"
 )
 
-// defaultBackoffLimit replaces the unlimited retries of a PyTorchJob without a backoff limit. It is the default of a Job.
+// defaultBackoffLimit replaces the unlimited retries of a PyTorchJob without a backoff limit. It is
+// the default of a Job.
 const defaultBackoffLimit = 6
 
 const volcanoScheduler = "volcano"
@@ -96,8 +97,8 @@ func (c *converter) convertRestartPolicy() {
 	c.Job.Spec.BackoffLimit = limit
 }
 
-// convertScheduling configures gang scheduling. A flag of Training Operator selects the gang scheduler, so it is inferred
-// from the fields that only one scheduler reads.
+// convertScheduling configures gang scheduling. A flag of Training Operator selects the gang
+// scheduler, so it is inferred from the fields that only one scheduler reads.
 func (c *converter) convertScheduling() {
 	policy := c.source.Spec.RunPolicy.SchedulingPolicy
 	path := runPolicyPath.Child("schedulingPolicy")
@@ -148,7 +149,8 @@ func (c *converter) convertScheduling() {
 	}
 }
 
-// convertPriorityClass moves the gang's priority class to the pods, because a TrainJob's gang has the priority of its pods.
+// convertPriorityClass moves the gang's priority class to the pods, because a TrainJob's gang has
+// the priority of its pods.
 func (c *converter) convertPriorityClass(class string, path *field.Path) {
 	if class == "" {
 		return
@@ -247,7 +249,8 @@ var (
 	torchrunRegexp    = regexp.MustCompile(`torchrun|torch\.distributed`)
 )
 
-// convertProcessCount sets numProcPerNode. Without it, a TrainJob runs one process per GPU, or else per requested CPU.
+// convertProcessCount sets numProcPerNode. Without it, a TrainJob runs one process per GPU, or else
+// per requested CPU.
 func (c *converter) convertProcessCount() {
 	value := c.processCount()
 	node := c.groups[0].node()

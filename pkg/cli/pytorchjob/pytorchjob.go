@@ -110,7 +110,8 @@ func decode(data []byte) (*pyTorchJob, error) {
 
 var quantityPathRegexp = regexp.MustCompile(`\.(limits|requests|minResources)\.|\.sizeLimit$`)
 
-// findInvalidQuantities returns an error for each invalid resource quantity, because the decoder does not name the field.
+// findInvalidQuantities returns an error for each invalid resource quantity, because the decoder
+// does not name the field.
 func findInvalidQuantities(data []byte) error {
 	var object map[string]any
 	if err := json.UnmarshalCaseSensitivePreserveInts(data, &object); err != nil {

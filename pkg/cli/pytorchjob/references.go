@@ -36,11 +36,11 @@ func (c *converter) hostname(job string, index int) string {
 	return fmt.Sprintf("%s-%s-%d-0.%[1]s", job, worker, index-1)
 }
 
-// convertReferences updates the references to Training Operator's names in a group's template, and warns about
-// those that it cannot update.
+// convertReferences updates the references to Training Operator's names in a group's template, and
+// warns about those that it cannot update.
 func (c *converter) convertReferences(group *podGroup) {
-	// The first group is the text before the name, and excludes a directory. The last is empty if the index is computed, as
-	// in job-worker-$i.
+	// The first group is the text before the name, and excludes a directory. The last is empty if
+	// the index is computed, as in job-worker-$i.
 	replicaRegexp := regexp.MustCompile(`(^|[^a-z0-9/-]|:-|//)` + regexp.QuoteMeta(c.source.Name) + `-(master|worker)\b(?:-(\d+)\b)?`)
 	content := rewriteStrings(toUnstructured(&group.template), "", group.path, func(key, value string, path *field.Path) string {
 		if label := operatorLabelRegexp.FindString(value); label != "" {
@@ -101,8 +101,9 @@ func (c *converter) convertHostname(match []string, path *field.Path) string {
 	return prefix + hostname
 }
 
-// rewriteStrings replaces each string in an unstructured value with the result of rewrite. key is the name of the field that
-// holds the value. Map keys are also passed to rewrite, but are not replaced.
+// rewriteStrings replaces each string in an unstructured value with the result of rewrite. key is
+// the name of the field that holds the value. Map keys are also passed to rewrite, but are not
+// replaced.
 func rewriteStrings(value any, key string, path *field.Path, rewrite func(key, value string, path *field.Path) string) any {
 	switch value := value.(type) {
 	case string:

@@ -45,8 +45,9 @@ func loadBundledRuntime(source *pyTorchJob) (*trainer.TrainingRuntime, error) {
 	return bundled, nil
 }
 
-// moveSettingsToTrainJob moves the settings that spec.trainer can hold out of the only pod template. The image also stays
-// in the template, because the Kubeflow SDK cannot list a TrainJob whose runtime has none.
+// moveSettingsToTrainJob moves the settings that spec.trainer can hold out of the only pod
+// template. The image also stays in the template, because the Kubeflow SDK cannot list a TrainJob
+// whose runtime has none.
 func (c *converter) moveSettingsToTrainJob() {
 	node := c.groups[0].node()
 	settings := c.Job.Spec.Trainer
@@ -86,7 +87,8 @@ func (c *converter) buildReplicatedJobs() {
 			job.Parallelism = new(int32(1))
 			job.Completions = new(int32(1))
 
-			// Neither is the trainer job, which would have to run all nodes. The Kubeflow SDK requires the label, with any value.
+			// Neither is the trainer job, which would have to run all nodes. The Kubeflow SDK
+			// requires the label, with any value.
 			rjob.Template.Labels[trainer.LabelAncestorStep] = group.name
 		}
 
@@ -96,7 +98,8 @@ func (c *converter) buildReplicatedJobs() {
 	spec.ReplicatedJobs = rjobs
 }
 
-// mergeTemplate merges a PyTorchJob's pod template into the bundled one. The PyTorchJob's settings take precedence.
+// mergeTemplate merges a PyTorchJob's pod template into the bundled one. The PyTorchJob's settings
+// take precedence.
 func mergeTemplate(bundled, own *corev1.PodTemplateSpec) error {
 	removeConflictingVolumes(&bundled.Spec, &own.Spec)
 

@@ -40,8 +40,8 @@ type Image struct {
 	repository name.Repository
 }
 
-// Build returns the image that the options describe. It downloads only the manifest and the configuration of the base
-// image, with the credentials of docker login or podman login.
+// Build returns the image that the options describe. It downloads only the manifest and the
+// configuration of the base image, with the credentials of docker login or podman login.
 func Build(ctx context.Context, o Options) (*Image, error) {
 	repository, err := name.NewRepository(o.Repository)
 	if err != nil {
@@ -124,8 +124,8 @@ func addFiles(base v1.Image, dir string, files map[string][]byte) (v1.Image, err
 // Reference returns the name of the image by digest, which no later push can change.
 func (i *Image) Reference() string { return i.repository.Digest(i.digest.String()).Name() }
 
-// Push uploads the layers that the repository lacks, and calls progress with the numbers of bytes. It also tags the image,
-// because registries delete untagged images.
+// Push uploads the layers that the repository lacks, and calls progress with the numbers of bytes.
+// It also tags the image, because registries delete untagged images.
 func (i *Image) Push(ctx context.Context, progress func(complete, total int64)) error {
 	tag := i.repository.Tag("code-" + i.digest.Hex[:12])
 	updates := make(chan v1.Update)

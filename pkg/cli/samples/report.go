@@ -34,7 +34,8 @@ type Sample struct {
 type Position struct {
 	// Location is the innermost line of the user's code.
 	Location string `json:"location"`
-	// Activity is the PyTorch call in which the line can wait for other ranks, such as "waiting in all_reduce".
+	// Activity is the PyTorch call in which the line can wait for other ranks, such as "waiting in
+	// all_reduce".
 	Activity string `json:"activity,omitempty"`
 	// Stack lists the frames, outermost first.
 	Stack []string `json:"stack"`
@@ -74,12 +75,12 @@ type PodError struct {
 	Message string `json:"message"`
 }
 
-// maxDistance is the largest difference in the share of one line between workers that behave alike. If one rank is 30%
-// slower, the others wait for 23% of their time. The sampling error is about 3%.
+// maxDistance is the largest difference in the share of one line between workers that behave alike.
+// If one rank is 30% slower, the others wait for 23% of their time. The sampling error is about 3%.
 const maxDistance = 0.14
 
-// profile is the share of each location in a worker's samples. A straggler usually has the same top line as the other
-// ranks, so only the whole distribution identifies it.
+// profile is the share of each location in a worker's samples. A straggler usually has the same top
+// line as the other ranks, so only the whole distribution identifies it.
 type profile struct {
 	worker Worker
 	shares map[string]float64

@@ -1,5 +1,6 @@
 // Package transfer copies a file or a directory out of a container.
 //
-// The container needs only Python. It writes a tar archive, in which the path to copy is named ".". Global PAX headers carry
-// the total size, the digest of each file and the end of the transfer. The container is untrusted.
+// The container needs only Python. It writes a tar archive, in which the path to copy is named ".".
+// Global PAX headers carry the total size, the digest of each file and the end of the transfer. The
+// container is untrusted.
 package transfer

@@ -46,7 +46,8 @@ func Mount(pod *trainer.PodSpecPatch, mount corev1.VolumeMount, source corev1.Vo
 	pod.Containers[0].VolumeMounts = append(pod.Containers[0].VolumeMounts, mount)
 }
 
-// FindClaim returns the claim of a volume, which must exist. It returns nil if source is nil, or the user cannot read the claim.
+// FindClaim returns the claim of a volume, which must exist. It returns nil if source is nil, or
+// the user cannot read the claim.
 func FindClaim(ctx context.Context, c *cluster.Client, source *corev1.PersistentVolumeClaimVolumeSource) (*corev1.PersistentVolumeClaim, error) {
 	if source == nil {
 		return nil, nil

@@ -11,8 +11,9 @@ import (
 	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
-// CountErrors returns a watch error handler that calls count if a list or watch request has failed, and then logs the error like
-// the default handler. The informer retries with backoff, and serves outdated objects in the meantime.
+// CountErrors returns a watch error handler that calls count if a list or watch request has failed,
+// and then logs the error like the default handler. The informer retries with backoff, and serves
+// outdated objects in the meantime.
 func CountErrors(count func()) cache.WatchErrorHandlerWithContext {
 	return func(ctx context.Context, r *cache.Reflector, err error) {
 		if ctx.Err() == nil && !apierrors.IsResourceExpired(err) {
@@ -22,7 +23,8 @@ func CountErrors(count func()) cache.WatchErrorHandlerWithContext {
 	}
 }
 
-// ReportUndecodable logs each object that cannot be decoded, and passes it to report. It does so again only if the error changes.
+// ReportUndecodable logs each object that cannot be decoded, and passes it to report. It does so
+// again only if the error changes.
 func ReportUndecodable(ctx context.Context, informer cache.SharedIndexInformer, report func(metav1.Object, error)) {
 	logger := klog.FromContext(ctx)
 	onAdd := func(obj metav1.Object) {

@@ -13,8 +13,8 @@ import (
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
 
-// TestDecideResume verifies the action chosen when a TrainJob is resumed and its JobSet is still suspended. The
-// replicated job "node" depends on "init", and both templates have generation 2.
+// TestDecideResume verifies the action chosen when a TrainJob is resumed and its JobSet is still
+// suspended. The replicated job "node" depends on "init", and both templates have generation 2.
 func TestDecideResume(t *testing.T) {
 	child := func(rjob string, job podinfo.Job) *podinfo.Job {
 		job.ReplicatedJob = rjob

@@ -26,14 +26,16 @@ type fence struct {
 
 // allowsWrites reports whether this replica holds the Lease and is allowed to write.
 func (f *fence) allowsWrites() bool {
-	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back. Check both.
+	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
+	// Check both.
 	now := f.clock.Now()
 	expiry := f.expiry.Load()
 	return expiry != nil && now.Before(*expiry) && now.Round(0).Before(expiry.Round(0))
 }
 
-// recordRenewal computes the Lease expiration time, starting from when the renewal request was sent. No other replica
-// can have observed the renewal before that time. The duration is truncated to match leaseDurationSeconds.
+// recordRenewal computes the Lease expiration time, starting from when the renewal request was
+// sent. No other replica can have observed the renewal before that time. The duration is truncated
+// to match leaseDurationSeconds.
 func (f *fence) recordRenewal(sent time.Time) {
 	f.expiry.Store(new(sent.Add(f.lease.Truncate(time.Second))))
 }
@@ -57,8 +59,8 @@ func (t *fencedTransport) RoundTrip(request *http.Request) (*http.Response, erro
 // WrappedRoundTripper implements apimachinery's net.RoundTripperWrapper.
 func (t *fencedTransport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
-// fencingLock records each Lease renewal in the fence. It calls the lost callback as soon as another replica acquires
-// the Lease, without waiting for the renew deadline.
+// fencingLock records each Lease renewal in the fence. It calls the lost callback as soon as
+// another replica acquires the Lease, without waiting for the renew deadline.
 type fencingLock struct {
 	resourcelock.Interface
 	fence *fence

@@ -97,8 +97,9 @@ func TestFenceClockChanges(t *testing.T) {
 	}
 }
 
-// timeAfterSuspend returns the time after a simulated system suspend. The monotonic clock advances by the running
-// duration, and the wall clock by running+suspended. The time package has no API for constructing such a value.
+// timeAfterSuspend returns the time after a simulated system suspend. The monotonic clock advances
+// by the running duration, and the wall clock by running+suspended. The time package has no API for
+// constructing such a value.
 func timeAfterSuspend(start time.Time, running, suspended time.Duration) time.Time {
 	at := start.Add(running + suspended)
 	monotonic := reflect.ValueOf(&at).Elem().FieldByName("ext")

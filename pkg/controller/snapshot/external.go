@@ -26,14 +26,15 @@ import (
 const (
 	// labelAggregate is the label that aggregates a ClusterRole into this controller's ClusterRole.
 	labelAggregate = "trainer.kubeflow.org/aggregate-to-trainjob-controller"
-	// rediscoveryInterval is the minimum interval between discovery requests for a missing kind. It is shared by all TrainJobs.
+	// rediscoveryInterval is the minimum interval between discovery requests for a missing kind. It
+	// is shared by all TrainJobs.
 	rediscoveryInterval = 10 * time.Second
 	// readTimeout limits how long an unresponsive aggregated API server can block a worker.
 	readTimeout = 10 * time.Second
 )
 
-// externalRuntimes reads external runtimes using discovery and the dynamic client. They are not watched, so a TrainJob
-// is requeued with backoff until its runtime exists.
+// externalRuntimes reads external runtimes using discovery and the dynamic client. They are not
+// watched, so a TrainJob is requeued with backoff until its runtime exists.
 type externalRuntimes struct {
 	kinds      sets.Set[schema.GroupKind]
 	client     dynamic.Interface

@@ -25,8 +25,8 @@ type User struct {
 	Extra  map[string][]string
 }
 
-// Tenant returns the key for per-tenant request limits. All ServiceAccounts in a namespace share one key, because a
-// tenant can create any number of ServiceAccounts.
+// Tenant returns the key for per-tenant request limits. All ServiceAccounts in a namespace share
+// one key, because a tenant can create any number of ServiceAccounts.
 func (u *User) Tenant() string {
 	if strings.HasPrefix(u.Name, "system:serviceaccount:") {
 		return u.Name[:strings.LastIndex(u.Name, ":")]
@@ -51,11 +51,12 @@ var (
 	PodLogs = Resource{Name: "pods", Subresource: "log"}
 )
 
-// Loopback grants full access to clients on the same host, such as kubectl port-forward, and denies all other clients.
+// Loopback grants full access to clients on the same host, such as kubectl port-forward, and denies
+// all other clients.
 type Loopback struct{}
 
-// Authenticate returns ErrUnauthenticated unless both the client address and the Host header are loopback addresses.
-// Checking the Host header prevents DNS rebinding attacks.
+// Authenticate returns ErrUnauthenticated unless both the client address and the Host header are
+// loopback addresses. Checking the Host header prevents DNS rebinding attacks.
 func (Loopback) Authenticate(r *http.Request) (*User, error) {
 	forwarded := r.Header.Get("X-Forwarded-For") != "" || r.Header.Get("Forwarded") != "" // local proxies can relay requests
 	if forwarded || !IsLoopback(r.RemoteAddr) || !IsLoopback(r.Host) {

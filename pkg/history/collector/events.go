@@ -14,7 +14,8 @@ import (
 	"github.com/trainjob/controller/pkg/util/eventwatch"
 )
 
-// maxPendingEvents is the maximum number of buffered events. When it is reached, the watches block until a write succeeds.
+// maxPendingEvents is the maximum number of buffered events. When it is reached, the watches block
+// until a write succeeds.
 const maxPendingEvents = 5000
 
 // eventSelectors select all events for TrainJobs and JobSets, and only warnings for Jobs and pods.

@@ -14,22 +14,25 @@ import (
 const (
 	// maxObjectBytes is the maximum untrusted.Size of a trimmed object.
 	maxObjectBytes = 256 << 10
-	// exemptBytesPerObject is the number of bytes per object that do not count against the namespace limit. Typical
-	// objects are smaller than this, so a namespace does not lose history just because it has many TrainJobs.
+	// exemptBytesPerObject is the number of bytes per object that do not count against the
+	// namespace limit. Typical objects are smaller than this, so a namespace does not lose history
+	// just because it has many TrainJobs.
 	exemptBytesPerObject = 8 << 10
-	// maxNamespaceBytes limits the total size of a namespace's objects, not counting the first exemptBytesPerObject of each.
+	// maxNamespaceBytes limits the total size of a namespace's objects, not counting the first
+	// exemptBytesPerObject of each.
 	maxNamespaceBytes = 32 << 20
-	// maxUnownedBytes is the per-namespace size limit for snapshots whose owner was not in the cache when they were
-	// observed. exemptBytesPerObject does not apply, because a tenant can forge any number of owner references.
+	// maxUnownedBytes is the per-namespace size limit for snapshots whose owner was not in the
+	// cache when they were observed. exemptBytesPerObject does not apply, because a tenant can
+	// forge any number of owner references.
 	maxUnownedBytes = 16 << 20
-	// maskBytesPerSecond and maskBurstBytes configure the per-namespace rate limit for masking secrets, which blocks the
-	// informer for about 0.4 seconds per MiB.
+	// maskBytesPerSecond and maskBurstBytes configure the per-namespace rate limit for masking
+	// secrets, which blocks the informer for about 0.4 seconds per MiB.
 	maskBytesPerSecond = 128 << 10
 	maskBurstBytes     = 4 << 20
 )
 
-// memoryBudget limits the memory used by large objects in each namespace, and rate limits secret masking for their
-// updates. It is safe for concurrent use.
+// memoryBudget limits the memory used by large objects in each namespace, and rate limits secret
+// masking for their updates. It is safe for concurrent use.
 type memoryBudget struct {
 	exempt int // bytes per object
 	limit  int // bytes per namespace
@@ -57,7 +60,8 @@ func newMemoryBudget(exempt, limit int) *memoryBudget {
 	}
 }
 
-// admit reports whether an object of the given size in bytes fits in the namespace budget, and if so, records the usage.
+// admit reports whether an object of the given size in bytes fits in the namespace budget, and if
+// so, records the usage.
 func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 	namespace := object.GetNamespace()
 	if size > maxObjectBytes {
@@ -73,7 +77,8 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 		c = &objectUsage{namespace: namespace, version: object.GetResourceVersion()}
 	}
 
-	// The recorded usage never decreases, because a buffer may still hold an earlier, larger version of the object.
+	// The recorded usage never decreases, because a buffer may still hold an earlier, larger
+	// version of the object.
 	extra := size - b.exempt - c.bytes
 	if extra <= 0 {
 		return true
@@ -90,9 +95,9 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 	return true
 }
 
-// allowMasking reports whether an admitted object of the given size in bytes can be masked now. New objects are not
-// rate limited, because they are already bounded by the memory limit. The most recently masked version is also exempt,
-// because the informer transforms it again on a relist.
+// allowMasking reports whether an admitted object of the given size in bytes can be masked now. New
+// objects are not rate limited, because they are already bounded by the memory limit. The most
+// recently masked version is also exempt, because the informer transforms it again on a relist.
 func (b *memoryBudget) allowMasking(object metav1.Object, size int, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -123,8 +128,9 @@ func (b *memoryBudget) markDeleted(uid types.UID, now time.Time) {
 	}
 }
 
-// release frees the budget used by objects deleted more than ownerGracePeriod ago. It must be called after a successful
-// write, to ensure that no deferred lookup or pending change still references the objects.
+// release frees the budget used by objects deleted more than ownerGracePeriod ago. It must be
+// called after a successful write, to ensure that no deferred lookup or pending change still
+// references the objects.
 func (b *memoryBudget) release(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

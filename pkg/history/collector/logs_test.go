@@ -20,7 +20,8 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// newLogClient returns a client for a fake API server whose pod logs echo the request parameters after 2 MiB of progress bars.
+// newLogClient returns a client for a fake API server whose pod logs echo the request parameters
+// after 2 MiB of progress bars.
 func newLogClient(t *testing.T) *kubernetes.Clientset {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

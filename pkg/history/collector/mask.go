@@ -20,8 +20,9 @@ type masker struct {
 	omitCommands bool
 }
 
-// mask masks the secrets in decoded JSON, in place where possible, and reports whether it changed anything. field is
-// the name of the field that holds value. Training metrics and Secret references are not masked.
+// mask masks the secrets in decoded JSON, in place where possible, and reports whether it changed
+// anything. field is the name of the field that holds value. Training metrics and Secret references
+// are not masked.
 func (m masker) mask(field string, value any) (masked any, changed bool) {
 	// maskChild returns a map value or slice element with its secrets masked.
 	maskChild := func(field string, element any, secret bool) any {
@@ -64,8 +65,9 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 	return value, changed
 }
 
-// isSecretEntry reports whether the entry key: text of a JSON object must be masked entirely. field is the name of the field
-// that holds the object, and name is the object's "name" entry, such as the name of an environment variable.
+// isSecretEntry reports whether the entry key: text of a JSON object must be masked entirely. field
+// is the name of the field that holds the object, and name is the object's "name" entry, such as
+// the name of an environment variable.
 func (m masker) isSecretEntry(field, name, key, text string) bool {
 	if key == "value" && text != "" {
 		isOmitted := m.omitCommands && field == "env"
@@ -115,8 +117,8 @@ func maskObject[T any](m masker, object *T) (*T, error) {
 	return clean, history.Unmarshal(text, clean)
 }
 
-// maskYAML returns a runtime snapshot with secrets masked. It returns "" if the document cannot be parsed safely,
-// to avoid storing unmasked secrets.
+// maskYAML returns a runtime snapshot with secrets masked. It returns "" if the document cannot be
+// parsed safely, to avoid storing unmasked secrets.
 func (m masker) maskYAML(document string) string {
 	var root map[string]any
 	if untrusted.UnmarshalYAML(document, &root) != nil {

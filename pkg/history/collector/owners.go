@@ -9,8 +9,8 @@ import (
 	"github.com/trainjob/controller/pkg/history/metrics"
 )
 
-// objectKey identifies an object. UIDs in labels, owner references and events are user-controlled, so references are
-// never resolved across namespaces.
+// objectKey identifies an object. UIDs in labels, owner references and events are user-controlled,
+// so references are never resolved across namespaces.
 type objectKey struct {
 	namespace string
 	uid       types.UID
@@ -20,9 +20,9 @@ func keyForObject(object metav1.Object) objectKey {
 	return objectKey{namespace: object.GetNamespace(), uid: object.GetUID()}
 }
 
-// ownerIndex maps a TrainJob or one of its descendants to the UID of the TrainJob. Entries are kept for
-// ownerGracePeriod after the object is deleted, because final pod updates and events can arrive late. A lookup for an
-// unknown object is deferred until that object is added to the index.
+// ownerIndex maps a TrainJob or one of its descendants to the UID of the TrainJob. Entries are kept
+// for ownerGracePeriod after the object is deleted, because final pod updates and events can arrive
+// late. A lookup for an unknown object is deferred until that object is added to the index.
 type ownerIndex struct {
 	jobs map[objectKey]*ownerEntry
 	// waiting holds the deferred lookups, keyed by the object that has not been observed yet.
@@ -36,8 +36,8 @@ type requester struct {
 	event bool
 }
 
-// lookupGroup is a set of deferred lookups that share a limit. Lookups for events have a separate limit, so that they
-// cannot starve lookups for other objects.
+// lookupGroup is a set of deferred lookups that share a limit. Lookups for events have a separate
+// limit, so that they cannot starve lookups for other objects.
 type lookupGroup struct {
 	namespace string
 	events    bool
@@ -50,7 +50,8 @@ type ownerEntry struct {
 
 type deferredLookups struct {
 	since time.Time
-	// callbacks holds only the most recent callback for each requester, to avoid retaining old versions of an object.
+	// callbacks holds only the most recent callback for each requester, to avoid retaining old
+	// versions of an object.
 	callbacks map[requester]func(job types.UID)
 }
 
@@ -59,8 +60,8 @@ const (
 	ownerGracePeriod = 5 * time.Minute
 	// maxDeferredLookups limits the number of deferred lookups per namespace, excluding event lookups.
 	maxDeferredLookups = 10_000
-	// maxDeferredEvents limits the number of deferred event lookups per namespace. Most of these events are warnings
-	// for unrelated pods, and each uses up to about 4.5 KiB.
+	// maxDeferredEvents limits the number of deferred event lookups per namespace. Most of these
+	// events are warnings for unrelated pods, and each uses up to about 4.5 KiB.
 	maxDeferredEvents = 1000
 )
 

@@ -34,8 +34,8 @@ func changeFromTrainJob(job *trainer.TrainJob) history.Change {
 // clockSkew is the maximum tolerated clock skew between the history server and the controller.
 const clockSkew = 5 * time.Second
 
-// deletionReason infers why a TrainJob was deleted. Watch events do not identify who deleted an object, so any
-// deletion after the TTL expired is attributed to the TTL.
+// deletionReason infers why a TrainJob was deleted. Watch events do not identify who deleted an
+// object, so any deletion after the TTL expired is attributed to the TTL.
 func deletionReason(job *trainer.TrainJob, now time.Time) history.DeletionReason {
 	if trainjob.TTLExpired(job, now.Add(clockSkew)) {
 		return history.DeletionReasonTTLExpired

@@ -17,7 +17,8 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// writerEnv is an environment variable that makes the test binary write to the specified database until it is killed.
+// writerEnv is an environment variable that makes the test binary write to the specified database
+// until it is killed.
 const writerEnv = "TRAINJOB_TEST_WRITE_TO"
 
 // writeUntilKilled writes TrainJobs in a loop and prints each UID after the commit.

@@ -27,9 +27,11 @@ type dialect struct {
 	migrationsDir string
 	// substringPosition is the function that returns the position of its second argument in its first, or 0.
 	substringPosition string
-	// compact is the statement that releases free pages to the file system. It is empty if no explicit step is needed.
+	// compact is the statement that releases free pages to the file system. It is empty if no
+	// explicit step is needed.
 	compact string
-	// backup is the statement that writes a consistent copy of the database to the file $1. It is empty if backups are not supported.
+	// backup is the statement that writes a consistent copy of the database to the file $1. It is
+	// empty if backups are not supported.
 	backup string
 }
 
@@ -99,9 +101,9 @@ func open(database string) (d *dialect, writer, reader *sql.DB, err error) {
 	return &sqlite, writer, reader, nil
 }
 
-// openFile opens a SQLite file. In WAL mode, commits survive a process crash. With synchronous=NORMAL, a power
-// failure can lose the latest commits but does not corrupt the file, and the collector lists all objects again
-// after a restart.
+// openFile opens a SQLite file. In WAL mode, commits survive a process crash. With
+// synchronous=NORMAL, a power failure can lose the latest commits but does not corrupt the file,
+// and the collector lists all objects again after a restart.
 func openFile(path, settings string) (*sql.DB, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -111,7 +113,8 @@ func openFile(path, settings string) (*sql.DB, error) {
 	return sql.Open(sqlite.driver, file.String())
 }
 
-// migrate applies the schema migrations. On PostgreSQL, a session lock prevents replicas from migrating concurrently.
+// migrate applies the schema migrations. On PostgreSQL, a session lock prevents replicas from
+// migrating concurrently.
 func (s *Store) migrate(ctx context.Context) error {
 	migrations, err := fs.Sub(files, s.dialect.migrationsDir)
 	if err != nil {

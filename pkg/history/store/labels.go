@@ -8,8 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/selection"
 )
 
-// encodeLabels returns the value of the labels column. Keys and values cannot contain commas or equal signs, so a label is
-// present exactly if ",key=value," is a substring.
+// encodeLabels returns the value of the labels column. Keys and values cannot contain commas or
+// equal signs, so a label is present exactly if ",key=value," is a substring.
 func encodeLabels(set map[string]string) string { return "," + labels.Set(set).String() + "," }
 
 func decodeLabels(column string) map[string]string {

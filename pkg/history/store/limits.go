@@ -9,11 +9,13 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 )
 
-// updateSizeSQL is the statement that recomputes record sizes in bytes, including the estimated overhead of rows and index entries.
+// updateSizeSQL is the statement that recomputes record sizes in bytes, including the estimated
+// overhead of rows and index entries.
 const updateSizeSQL = `UPDATE jobs SET size = length(message) + length(labels) + length(submitter) + length(command) +
   (SELECT 1000 + SUM(length(data) + 150) FROM parts WHERE job = jobs.id)`
 
-// enforceLimits deletes a TrainJob's oldest objects if a per-kind limit is exceeded, and updates the record size.
+// enforceLimits deletes a TrainJob's oldest objects if a per-kind limit is exceeded, and updates
+// the record size.
 func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
 	// Allow twice the maximum number of progress points, so that downsampling does not run on every write.
 	large, err := scanStrings(w.tx.QueryContext(ctx, `SELECT kind FROM parts WHERE job = $1 GROUP BY kind
@@ -43,8 +45,8 @@ func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
 	return err
 }
 
-// downsample reduces the progress history of a TrainJob to at most history.MaxProgressPoints points. It always
-// removes at least half of the points.
+// downsample reduces the progress history of a TrainJob to at most history.MaxProgressPoints
+// points. It always removes at least half of the points.
 func (w *rowWriter) downsample(ctx context.Context, id int64) error {
 	rows, err := w.tx.QueryContext(ctx, "SELECT name, data FROM parts WHERE job = $1 AND kind = $2 ORDER BY time, name", id, kindProgressPoint)
 	if err != nil {

@@ -15,12 +15,13 @@ import (
 const (
 	defaultLimit = 50
 	maxLimit     = 500
-	// sortThreshold is the row count threshold for choosing a query plan. Below it, sorting is faster than an ordered index scan.
+	// sortThreshold is the row count threshold for choosing a query plan. Below it, sorting is
+	// faster than an ordered index scan.
 	sortThreshold = 1000
 )
 
-// sortOrders maps each history.SortKey to a column. Each column has an index named jobs_by_COLUMN that also covers the
-// filters, so a selective filter requires at most one scan of that index.
+// sortOrders maps each history.SortKey to a column. Each column has an index named jobs_by_COLUMN
+// that also covers the filters, so a selective filter requires at most one scan of that index.
 var sortOrders = map[history.SortKey]struct {
 	column string
 	// activeStates lists the states in which this duration keeps increasing between database updates.
@@ -32,7 +33,8 @@ var sortOrders = map[history.SortKey]struct {
 	history.SortByRunTime:   {column: "run_seconds", activeStates: "('Running', 'Stalled')"},
 }
 
-// List returns one page of the TrainJobs that match q. It returns history.ErrInvalidCursor if q.Cursor is malformed.
+// List returns one page of the TrainJobs that match q. It returns history.ErrInvalidCursor if
+// q.Cursor is malformed.
 func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error) {
 	where := s.conditionsForQuery(&q)
 	limit := defaultLimit
@@ -107,8 +109,9 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 	return page, wrapReadError(errors.Join(rows.Err(), rows.Close()))
 }
 
-// jobsTableWithIndex returns the FROM expression for the jobs table. For SQLite, it forces the use of the index on column.
-// Otherwise, the query planner would use the index on a filter column, and then read and sort all matching rows.
+// jobsTableWithIndex returns the FROM expression for the jobs table. For SQLite, it forces the use
+// of the index on column. Otherwise, the query planner would use the index on a filter column, and
+// then read and sort all matching rows.
 func (s *Store) jobsTableWithIndex(column string) string {
 	if s.dialect == &sqlite {
 		return "jobs INDEXED BY jobs_by_" + column

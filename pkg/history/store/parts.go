@@ -141,11 +141,12 @@ func parseResourceVersion(o metav1.Object) int64 {
 	return n
 }
 
-// maxTime is the latest time that can be marshaled to JSON. A single later timestamp would cause an entire list
-// response to fail to encode.
+// maxTime is the latest time that can be marshaled to JSON. A single later timestamp would cause an
+// entire list response to fail to encode.
 var maxTime = time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC)
 
-// timeToMicros converts t to Unix microseconds for storage. Times before 1970, including the zero time, map to 0.
+// timeToMicros converts t to Unix microseconds for storage. Times before 1970, including the zero
+// time, map to 0.
 func timeToMicros(t time.Time) int64 {
 	return min(max(t.UnixMicro(), 0), maxTime.UnixMicro())
 }
@@ -157,7 +158,8 @@ func timeFromMicros(micros int64) time.Time {
 	return time.UnixMicro(micros).UTC()
 }
 
-// maxTextBytes is the maximum size of a text column. PostgreSQL rejects index entries of more than about 2,700 bytes.
+// maxTextBytes is the maximum size of a text column. PostgreSQL rejects index entries of more than
+// about 2,700 bytes.
 const maxTextBytes = 512
 
 // sanitize truncates text and removes NUL bytes and invalid UTF-8, which PostgreSQL rejects.

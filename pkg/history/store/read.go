@@ -101,8 +101,8 @@ func (s *Store) Runtimes(ctx context.Context) ([]string, error) {
 	return s.queryDistinct(ctx, "runtime")
 }
 
-// queryDistinct returns the distinct values of an indexed column. It emulates a loose index scan, because SELECT
-// DISTINCT would read the whole index.
+// queryDistinct returns the distinct values of an indexed column. It emulates a loose index scan,
+// because SELECT DISTINCT would read the whole index.
 func (s *Store) queryDistinct(ctx context.Context, column string) ([]string, error) {
 	all, err := scanStrings(s.reader.QueryContext(ctx, fmt.Sprintf(`WITH RECURSIVE found (value) AS (
 	  SELECT (SELECT %[1]s FROM jobs ORDER BY %[1]s LIMIT 1)

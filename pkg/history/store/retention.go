@@ -25,11 +25,13 @@ type Retention struct {
 	Age time.Duration
 	// NamespaceBytes is the maximum size of the records of one namespace.
 	NamespaceBytes int64
-	// Bytes is the maximum size of all records. When it is exceeded, records are purged from the largest namespaces first.
+	// Bytes is the maximum size of all records. When it is exceeded, records are purged from the
+	// largest namespaces first.
 	Bytes int64
 }
 
-// namespaceUsage is the total size in bytes of the records in a namespace. A recreated namespace is tracked separately.
+// namespaceUsage is the total size in bytes of the records in a namespace. A recreated namespace is
+// tracked separately.
 type namespaceUsage struct {
 	namespace    string
 	namespaceUID string
@@ -39,9 +41,10 @@ type namespaceUsage struct {
 // batchSize is the number of records to delete per transaction, so that other writes can interleave.
 const batchSize = 200
 
-// Purge enforces the retention limits and returns the number of deleted records. If a namespace exceeds its limit, the
-// records of deleted TrainJobs are removed in order of deletion time. If it still exceeds the limit, the largest remaining
-// records are pruned so that only the TrainJob object remains, starting with finished TrainJobs.
+// Purge enforces the retention limits and returns the number of deleted records. If a namespace
+// exceeds its limit, the records of deleted TrainJobs are removed in order of deletion time. If it
+// still exceeds the limit, the largest remaining records are pruned so that only the TrainJob
+// object remains, starting with finished TrainJobs.
 func (s *Store) Purge(ctx context.Context, retention Retention, now time.Time) (deleted int, err error) {
 	if retention.Age > 0 {
 		deleted, _, err = s.purgeRecords(ctx, "age",
@@ -101,9 +104,9 @@ func (s *Store) Purge(ctx context.Context, retention Retention, now time.Time) (
 	return deleted, nil
 }
 
-// limitPerNamespace returns the largest per-namespace limit, up to r.NamespaceBytes, that keeps the total size of all
-// records within r.Bytes. Each namespace is therefore guaranteed an equal share of r.Bytes, regardless of how much
-// other namespaces use.
+// limitPerNamespace returns the largest per-namespace limit, up to r.NamespaceBytes, that keeps the
+// total size of all records within r.Bytes. Each namespace is therefore guaranteed an equal share
+// of r.Bytes, regardless of how much other namespaces use.
 func (r Retention) limitPerNamespace(usages []namespaceUsage) int64 {
 	limit := cmp.Or(r.NamespaceBytes, r.Bytes, math.MaxInt64)
 	if r.Bytes == 0 {
@@ -144,9 +147,9 @@ func (s *Store) Size(ctx context.Context) (n int64, err error) {
 	return n, wrapReadError(err)
 }
 
-// purgeRecords deletes the records selected by query, which must return their IDs. If a TrainJob still exists, its record
-// is pruned instead, keeping only the TrainJob object. limit is the name of the exceeded limit, which is reported in
-// metrics.
+// purgeRecords deletes the records selected by query, which must return their IDs. If a TrainJob
+// still exists, its record is pruned instead, keeping only the TrainJob object. limit is the name
+// of the exceeded limit, which is reported in metrics.
 func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...any) (deleted, pruned int, err error) {
 	all, err := scanStrings(s.reader.QueryContext(ctx, query, args...))
 	if err != nil {
@@ -202,8 +205,9 @@ func scanStrings(rows *sql.Rows, err error) ([]string, error) {
 	return all, errors.Join(rows.Err(), rows.Close())
 }
 
-// MarkMissing marks a stored TrainJob as deleted with history.DeletionReasonUnknown if its UID is not in the existing set
-// and it is not already deleted. It returns the number of TrainJobs marked. A later write of the TrainJob clears the mark.
+// MarkMissing marks a stored TrainJob as deleted with history.DeletionReasonUnknown if its UID is
+// not in the existing set and it is not already deleted. It returns the number of TrainJobs marked.
+// A later write of the TrainJob clears the mark.
 func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error) {
 	known, err := scanStrings(s.reader.QueryContext(ctx, "SELECT uid FROM jobs WHERE deletion_reason = ''"))
 	if err != nil {

@@ -23,7 +23,8 @@ type Store struct {
 
 var _ history.Reader = (*Store)(nil)
 
-// Open opens the database and creates or migrates its schema. database is a SQLite file path or a PostgreSQL URL.
+// Open opens the database and creates or migrates its schema. database is a SQLite file path or a
+// PostgreSQL URL.
 func Open(ctx context.Context, database string) (*Store, error) {
 	d, writer, reader, err := open(database)
 	if err != nil {
@@ -56,7 +57,8 @@ func (s *Store) Backup(ctx context.Context, file string) error {
 		return ErrBackupUnsupported
 	}
 
-	// Use a dedicated connection: the read pool is query-only, and using the write connection would block writes.
+	// Use a dedicated connection: the read pool is query-only, and using the write connection would
+	// block writes.
 	db, err := openFile(s.database, "")
 	if err != nil {
 		return err

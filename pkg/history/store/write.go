@@ -11,9 +11,9 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 )
 
-// Write stores changes. It never replaces an object with an older version. A change that cannot be stored does
-// not affect other changes: Write stores the rest and returns a history.RejectedError. After any other error, the caller
-// should retry all changes.
+// Write stores changes. It never replaces an object with an older version. A change that cannot be
+// stored does not affect other changes: Write stores the rest and returns a history.RejectedError.
+// After any other error, the caller should retry all changes.
 func (s *Store) Write(ctx context.Context, changes []history.Change) error {
 	rejected := history.RejectedError{}
 	rows := make([]encodedChange, 0, len(changes))
@@ -44,7 +44,8 @@ type encodedChange struct {
 	objectRows []objectRow
 }
 
-// writeRows writes rows in one transaction. If the database rejects the data, it bisects the batch to find the invalid rows.
+// writeRows writes rows in one transaction. If the database rejects the data, it bisects the batch
+// to find the invalid rows.
 func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected history.RejectedError) error {
 	err := s.inTx(ctx, func(tx *sql.Tx) error {
 		w := &rowWriter{tx: tx}

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TimeTicks returns rounded tick values that divide the range from 0 to length into at most the given number of intervals.
+// TimeTicks returns rounded tick values that divide the range from 0 to length into at most the
+// given number of intervals.
 func TimeTicks(length time.Duration, intervals int) []time.Duration {
 	const day = 24 * time.Hour
 	minStep := length / time.Duration(intervals)

@@ -15,8 +15,8 @@ import (
 
 const maxCharts = 12
 
-// chart is a line chart of one metric. All positions are percentages of the plot area, so that the browser can
-// resize the chart without scaling its text.
+// chart is a line chart of one metric. All positions are percentages of the plot area, so that the
+// browser can resize the chart without scaling its text.
 type chart struct {
 	Name string
 	Last string
@@ -42,8 +42,8 @@ type sample struct {
 	value float64
 }
 
-// buildCharts returns a chart for each numeric metric, sorted by name, followed by a chart of the progress percentage.
-// All charts use the same time axis as the timeline.
+// buildCharts returns a chart for each numeric metric, sorted by name, followed by a chart of the
+// progress percentage. All charts use the same time axis as the timeline.
 func buildCharts(points []history.ProgressPoint, tl *timeline.Timeline) []chart {
 	series := map[string][]sample{}
 	var progress []sample
@@ -131,7 +131,8 @@ func timeAxis(tl *timeline.Timeline, intervals int) []tick {
 	return ticks
 }
 
-// valueTicks returns at least two evenly spaced ticks that span the range [low, high]. The step is 1, 2 or 5 times a power of ten.
+// valueTicks returns at least two evenly spaced ticks that span the range [low, high]. The step is
+// 1, 2 or 5 times a power of ten.
 func valueTicks(low, high float64) []float64 {
 	if size := max(math.Abs(low), math.Abs(high)); size < 1e-300 {
 		low = 0

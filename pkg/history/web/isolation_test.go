@@ -103,7 +103,8 @@ func (c *listCounter) List(ctx context.Context, q history.Query) (history.Page, 
 	return c.Reader.List(ctx, q)
 }
 
-// headerAuthorizer reads the user name from a header. The user "unauthorized" has no permissions, and all others have full access.
+// headerAuthorizer reads the user name from a header. The user "unauthorized" has no permissions,
+// and all others have full access.
 type headerAuthorizer struct{}
 
 func (headerAuthorizer) Authenticate(r *http.Request) (*auth.User, error) {

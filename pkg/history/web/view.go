@@ -57,7 +57,8 @@ func formatSeconds(n int64) string { return timeline.FormatDuration(time.Duratio
 // wordBoundary matches the word boundaries in an identifier, excluding hyphens.
 var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])|([_./])`)
 
-// insertWordBreaks escapes an identifier such as ProgressDeadlineExceeded or eval/train_loss, and allows line breaks at word boundaries.
+// insertWordBreaks escapes an identifier such as ProgressDeadlineExceeded or eval/train_loss, and
+// allows line breaks at word boundaries.
 func insertWordBreaks(text string) template.HTML {
 	return template.HTML(wordBoundary.ReplaceAllString(template.HTMLEscapeString(text), "$1$3<wbr>$2"))
 }

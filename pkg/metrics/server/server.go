@@ -1,8 +1,9 @@
-// Package server serves the process's Prometheus metrics. They name the namespaces of all tenants, so by default
-// they are served over TLS, and only to users who can get the non-resource URL /metrics.
+// Package server serves the process's Prometheus metrics. They name the namespaces of all tenants,
+// so by default they are served over TLS, and only to users who can get the non-resource URL
+// /metrics.
 //
-// The package sends TokenReviews and SubjectAccessReviews itself, because k8s.io/apiserver would double the size of the
-// controller binary.
+// The package sends TokenReviews and SubjectAccessReviews itself, because k8s.io/apiserver would
+// double the size of the controller binary.
 package server
 
 import (
@@ -92,7 +93,8 @@ func (o *Options) Start(ctx context.Context, config *rest.Config, insecure *http
 	return func() { server.Stop(ctx) }, nil
 }
 
-// withAuthorization passes only authorized requests to next. Scrapes are infrequent, so the reviews are not cached.
+// withAuthorization passes only authorized requests to next. Scrapes are infrequent, so the reviews
+// are not cached.
 func withAuthorization(client kubernetes.Interface, next http.Handler) http.Handler {
 	limiter := httpserver.NewReviewLimiter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -15,7 +15,8 @@ type allocation struct {
 	expected int
 	// distinct is the number of distinct GPUs that are known to be allocated.
 	distinct int
-	// seesOtherGPUs is true if the container can also access the GPUs of other pods, as a privileged container can.
+	// seesOtherGPUs is true if the container can also access the GPUs of other pods, as a
+	// privileged container can.
 	seesOtherGPUs bool
 	// own lists the UUIDs or indexes of the allocated GPUs, if seesOtherGPUs is true and they are known.
 	own []string
@@ -26,13 +27,15 @@ var deviceIDRE = regexp.MustCompile(`^(GPU-|MIG-|[0-9])`)
 
 // allocation determines the allocated GPUs from the requests, the environment and the device files.
 func (c *checker) allocation() allocation {
-	// The device plugin lists the allocated devices in this variable, one entry per time slice. With CDI or DRA, it is "void".
+	// The device plugin lists the allocated devices in this variable, one entry per time slice.
+	// With CDI or DRA, it is "void".
 	devices := strings.Split(c.Getenv("NVIDIA_VISIBLE_DEVICES"), ",")
 	devices = slices.DeleteFunc(devices, func(device string) bool { return !deviceIDRE.MatchString(device) })
 	slices.Sort(devices)
 	devices = slices.Compact(devices)
 
-	// The variable can also be set in the image or by the user, but such values are unlikely to contain GPU UUIDs.
+	// The variable can also be set in the image or by the user, but such values are unlikely to
+	// contain GPU UUIDs.
 	hasUUIDs := len(devices) > 0 && strings.HasPrefix(devices[0], "GPU-")
 	withinRequest := len(devices) <= c.GPUCount
 	setByPlugin := c.GPUCount < 0 && hasUUIDs
@@ -82,7 +85,8 @@ func (a allocation) selectOwn(list string) (lines string, indexes []string) {
 	return lines, indexes
 }
 
-// checkCount returns a result and true if fewer GPUs were found than allocated. claimed is the number of GPUs in resource claims.
+// checkCount returns a result and true if fewer GPUs were found than allocated. claimed is the
+// number of GPUs in resource claims.
 func (a allocation) checkCount(found, claimed int) (report.Result, bool) {
 	const reason = "GPUCountTooLow"
 	message := fmt.Sprintf("found %d GPUs, but expected %d", found, max(a.expected, 1))
@@ -97,7 +101,8 @@ func (a allocation) checkCount(found, claimed int) (report.Result, bool) {
 		return fail(report.Reschedule, report.ScopeUnknown, reason, message,
 			"if the cluster uses time slicing, request one GPU per pod; otherwise check the node's device plugin"), true
 	case a.expected == 0 && found < a.distinct:
-		// The allocation is inferred from the device files. A hostPath volume can expose extra devices, so the node may be healthy.
+		// The allocation is inferred from the device files. A hostPath volume can expose extra
+		// devices, so the node may be healthy.
 		return fail(report.Reschedule, report.ScopeUnknown, reason,
 			fmt.Sprintf("found %d GPUs, but expected %d based on the GPU device files", found, a.distinct),
 			"check the node's kernel log for Xid errors, and verify that the pod does not mount the node's /dev"), true

@@ -16,7 +16,8 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// searchPairs returns the faulty pods and the number of rounds, given a function that reports whether a pair fails.
+// searchPairs returns the faulty pods and the number of rounds, given a function that reports
+// whether a pair fails.
 func searchPairs(size int, fails func(a, b int) bool) (faulty []int, rounds int) {
 	search := newPairSearch(size)
 	for partners := search.nextRound(); partners != nil && rounds < maxPairRounds; partners = search.nextRound() {

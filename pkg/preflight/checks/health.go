@@ -10,7 +10,8 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// These are fields of nvidia-smi queries. Driver 535 renamed clocks_throttle_reasons, but still accepts that name.
+// These are fields of nvidia-smi queries. Driver 535 renamed clocks_throttle_reasons, but still
+// accepts that name.
 const (
 	fieldName              = "name"
 	fieldRecoveryAction    = "gpu_recovery_action"
@@ -159,7 +160,8 @@ func (q gpuQuery) isUnsupported(output toolResult) bool {
 	return output.exitCode == exitInvalidArgument || output.exitCode == exitNotAvailable
 }
 
-// evaluate returns the result for a reading, given all readings. The message is a sentence without its subject, the GPU.
+// evaluate returns the result for a reading, given all readings. The message is a sentence without
+// its subject, the GPU.
 func (r reading) evaluate(all []reading) report.Result {
 	isError := r.value == "" || r.value == "ERR!" || strings.HasPrefix(r.value, "[") || strings.HasSuffix(r.value, "Error")
 	_, isFlag := gpuFlags[r.field]

@@ -3,16 +3,19 @@ package checks
 import "slices"
 
 const (
-	// maxPairRounds limits the search for a faulty pod. One faulty pod takes two rounds, or three among three pods.
+	// maxPairRounds limits the search for a faulty pod. One faulty pod takes two rounds, or three
+	// among three pods.
 	maxPairRounds = 3
-	// minFailedPartners is the number of working partners with which a pod must fail. With one, the link may be at fault.
+	// minFailedPartners is the number of working partners with which a pod must fail. With one, the
+	// link may be at fault.
 	minFailedPartners = 2
 	// noPartner marks a pod that is idle in a round.
 	noPartner = -1
 )
 
-// pairSearch finds the pods that cause a distributed check to fail, by repeating the check in pairs with changing partners.
-// It is deterministic, so all pods compute the same pairs from the results that pod 0 broadcasts.
+// pairSearch finds the pods that cause a distributed check to fail, by repeating the check in pairs
+// with changing partners. It is deterministic, so all pods compute the same pairs from the results
+// that pod 0 broadcasts.
 type pairSearch struct {
 	// passed is true for each pod that has passed with any partner.
 	passed []bool
@@ -39,7 +42,8 @@ func (s *pairSearch) nextRound() []int {
 
 	partners := slices.Repeat([]int{noPartner}, len(s.passed))
 
-	// A working partner is preferred, because a failure with another undecided pod does not show which of them is faulty.
+	// A working partner is preferred, because a failure with another undecided pod does not show
+	// which of them is faulty.
 	candidates := slices.Concat(working, undecided)
 	paired := false
 	for _, index := range undecided {
@@ -60,7 +64,8 @@ func (s *pairSearch) nextRound() []int {
 	return partners
 }
 
-// record adds the result of a round. A pair has failed if either of its pods has, unless one did not start the check.
+// record adds the result of a round. A pair has failed if either of its pods has, unless one did
+// not start the check.
 func (s *pairSearch) record(partners, failed, notStarted []int) {
 	for index, partner := range partners {
 		switch {
@@ -73,8 +78,9 @@ func (s *pairSearch) record(partners, failed, notStarted []int) {
 	}
 }
 
-// failedWithOneNode reports whether all working partners with which a pod has failed share a node. Such partners pass with
-// each other even if their own node is cut off. nodes holds the node of each pod.
+// failedWithOneNode reports whether all working partners with which a pod has failed share a node.
+// Such partners pass with each other even if their own node is cut off. nodes holds the node of
+// each pod.
 func (s *pairSearch) failedWithOneNode(index int, nodes []string) bool {
 	var partnerNodes []string
 	for _, partner := range s.failedWith[index] {
@@ -90,7 +96,8 @@ func isOneNode(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return name == "" || name != names[0] })
 }
 
-// faultyIndexes returns the pods that never passed, and that failed with several partners that passed with another pod.
+// faultyIndexes returns the pods that never passed, and that failed with several partners that
+// passed with another pod.
 func (s *pairSearch) faultyIndexes() []int {
 	var faulty []int
 	for index, partners := range s.failedWith {

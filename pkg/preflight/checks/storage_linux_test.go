@@ -88,7 +88,8 @@ func TestStorageWithoutUnnamedFiles(t *testing.T) {
 	expectMessage(t, runStorage(t, mountTemp(t, "mqueue", 0, "")), "has write permission")
 }
 
-// These file systems imitate an NFS export. Their permissions allow writes, and mqueue lacks O_TMPFILE and fails every write.
+// These file systems imitate an NFS export. Their permissions allow writes, and mqueue lacks
+// O_TMPFILE and fails every write.
 func TestStorageOnNFS(t *testing.T) {
 	for fstype, wantErr := range map[string]error{"tmpfs": nil, "mqueue": syscall.EINVAL} {
 		dir := mountTemp(t, fstype, 0, "")

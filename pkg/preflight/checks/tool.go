@@ -15,7 +15,8 @@ import (
 const (
 	// maxOutputBytes is the maximum number of bytes captured from each output stream of a child process.
 	maxOutputBytes = 1 << 20
-	// killGracePeriod is the grace period between SIGTERM and SIGKILL, which allows torchrun to stop its workers.
+	// killGracePeriod is the grace period between SIGTERM and SIGKILL, which allows torchrun to
+	// stop its workers.
 	killGracePeriod = 3 * time.Second
 )
 
@@ -47,7 +48,8 @@ func (r toolResult) lastLine() string {
 	return "no output"
 }
 
-// lookPath searches the container's PATH and then driverDir for the given commands. It returns the first match, or "".
+// lookPath searches the container's PATH and then driverDir for the given commands. It returns the
+// first match, or "".
 func (c *checker) lookPath(commands ...string) string {
 	dirs := append(filepath.SplitList(c.Getenv("PATH")), filepath.Join(c.Root, driverDir, "bin"))
 	for _, command := range commands {
@@ -60,8 +62,9 @@ func (c *checker) lookPath(commands ...string) string {
 	return ""
 }
 
-// runTool runs a command until it exits, Timeout expires or ctx is done, and then kills its process group. It does
-// not wait for the killed processes, because a process that is blocked on a faulty device may never exit.
+// runTool runs a command until it exits, Timeout expires or ctx is done, and then kills its process
+// group. It does not wait for the killed processes, because a process that is blocked on a faulty
+// device may never exit.
 func (c *checker) runTool(ctx context.Context, environ []string, command string, args ...string) toolResult {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()

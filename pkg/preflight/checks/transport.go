@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// rdmaDeviceFiles are added to a container that requests InfiniBand, RoCE or EFA devices. Unlike the names of those
-	// resources, they are the same in every cluster.
+	// rdmaDeviceFiles are added to a container that requests InfiniBand, RoCE or EFA devices.
+	// Unlike the names of those resources, they are the same in every cluster.
 	rdmaDeviceFiles = "/dev/infiniband/uverbs*"
 
 	transportUnknown = "unknown"
@@ -41,7 +41,8 @@ func parseTransport(log string) string {
 	return network
 }
 
-// checkTransport turns a passed all-reduce into a warning if it may not have used the container's RDMA devices.
+// checkTransport turns a passed all-reduce into a warning if it may not have used the container's
+// RDMA devices.
 func (c *checker) checkTransport(res report.Result) report.Result {
 	if res.Status != report.StatusPass || c.countFiles(rdmaDeviceFiles) == 0 {
 		return res

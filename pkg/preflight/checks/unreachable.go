@@ -13,14 +13,16 @@ import (
 	"time"
 )
 
-// A pod that the others cannot reach cannot join the group, and cannot tell whether it or the network is at fault. So while
-// the pods wait for each other, each one probes the next pod, and asks other pods to confirm if that pod does not respond.
+// A pod that the others cannot reach cannot join the group, and cannot tell whether it or the
+// network is at fault. So while the pods wait for each other, each one probes the next pod, and
+// asks other pods to confirm if that pod does not respond.
 
 // maxConfirmingPods is the number of pods that are asked to confirm that a pod is unreachable.
 const maxConfirmingPods = 8
 
-// noIndex is the index in a probe that only tests whether the receiver responds. Such a probe is never forwarded, so it cannot
-// loop if the name of a pod resolves to another pod, as with hostNetwork or a stale DNS record.
+// noIndex is the index in a probe that only tests whether the receiver responds. Such a probe is
+// never forwarded, so it cannot loop if the name of a pod resolves to another pod, as with
+// hostNetwork or a stale DNS record.
 const noIndex = -1
 
 // probeRequest asks a pod whether it can reach another pod.
@@ -113,8 +115,8 @@ func (c *checker) isUnreachable(ctx context.Context, host string) bool {
 	return err != nil && !lookupFailed && !rejected
 }
 
-// watchNextPod returns an *unreachableError once the next pod has been unreachable for Timeout and other pods confirm it.
-// It returns nil when ctx is done.
+// watchNextPod returns an *unreachableError once the next pod has been unreachable for Timeout and
+// other pods confirm it. It returns nil when ctx is done.
 func (c *checker) watchNextPod(ctx context.Context) error {
 	next := (c.job.index + 1) % c.job.pods
 	for ; ctx.Err() == nil; sleep(ctx, maxPollInterval) {
@@ -137,8 +139,9 @@ func (c *checker) watchNextPod(ctx context.Context) error {
 	return nil
 }
 
-// confirmUnreachable asks other pods to probe a pod. It returns an *unreachableError if none of them reaches the pod
-// and they form a majority with this pod. Without a majority, this pod may be the one that is cut off.
+// confirmUnreachable asks other pods to probe a pod. It returns an *unreachableError if none of
+// them reaches the pod and they form a majority with this pod. Without a majority, this pod may be
+// the one that is cut off.
 func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 	probeCtx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
 	defer cancel()
@@ -174,7 +177,8 @@ func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 		return nil
 	}
 
-	// Pods on one node reach each other even if that node is cut off. It is not if the pod still accepts connections.
+	// Pods on one node reach each other even if that node is cut off. It is not if the pod still
+	// accepts connections.
 	address := net.JoinHostPort(c.job.hostname(index), strconv.Itoa(c.job.port+probePortOffset))
 	if isOneNode(nodes) && c.probePort(ctx, address) != nil {
 		return nil

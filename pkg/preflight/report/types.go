@@ -11,7 +11,8 @@ const (
 	Kind       = "PreflightReport"
 )
 
-// Exit codes of the binary. They must never change, because the controller and the failure policies of custom runtimes depend on them.
+// Exit codes of the binary. They must never change, because the controller and the failure policies
+// of custom runtimes depend on them.
 const (
 	ExitPass       = 0
 	ExitRetry      = 20 // Reserved by KEP-3416. Unused, because retries are performed in-process.
@@ -23,7 +24,8 @@ const (
 // Status indicates whether a check passed.
 type Status string
 
-// These are the valid statuses. StatusFail means that the check found a problem, and StatusError means it could not run.
+// These are the valid statuses. StatusFail means that the check found a problem, and StatusError
+// means it could not run.
 const (
 	StatusPass    Status = "Pass"
 	StatusWarn    Status = "Warn"
@@ -88,7 +90,8 @@ const (
 	ScopeJob Scope = "Job"
 	// ScopePeer indicates that the problem was reported by another pod in the same TrainJob.
 	ScopePeer Scope = "Peer"
-	// ScopeGroup indicates that a check across several pods failed, and that no pod was identified as the cause.
+	// ScopeGroup indicates that a check across several pods failed, and that no pod was identified
+	// as the cause.
 	ScopeGroup Scope = "Group"
 	// ScopeCluster indicates a failure in shared infrastructure, such as DNS or a file server.
 	ScopeCluster Scope = "Cluster"
@@ -120,7 +123,8 @@ type Result struct {
 	Message string `json:"message,omitempty"`
 	// Hint suggests how to fix the problem.
 	Hint string `json:"hint,omitempty"`
-	// FaultyIndexes lists the pods whose nodes the check showed to be faulty. These pods may be unable to report it.
+	// FaultyIndexes lists the pods whose nodes the check showed to be faulty. These pods may be
+	// unable to report it.
 	FaultyIndexes []int   `json:"faultyIndexes,omitempty" jsonschema:"maxItems=16"`
 	Metrics       Metrics `json:"metrics,omitzero"`
 }
@@ -129,7 +133,8 @@ type Result struct {
 type Metrics struct {
 	// GPUs is the number of the container's own GPUs that were found.
 	GPUs int `json:"gpus,omitempty"`
-	// BusBandwidthGBps is the bandwidth of the all-reduce in GB/s, as defined for the busbw column of nccl-tests.
+	// BusBandwidthGBps is the bandwidth of the all-reduce in GB/s, as defined for the busbw column
+	// of nccl-tests.
 	BusBandwidthGBps float64 `json:"busBandwidthGBps,omitempty"`
 	// AllReduceBytes is the buffer size of the all-reduce. A small buffer does not reach the peak bandwidth.
 	AllReduceBytes int `json:"allReduceBytes,omitempty"`
@@ -166,7 +171,8 @@ type Report struct {
 	APIVersion string `json:"apiVersion" jsonschema:"enum=preflight.trainer.kubeflow.org/v1alpha1"`
 	Kind       string `json:"kind" jsonschema:"enum=PreflightReport"`
 	ExitCode   int    `json:"exitCode" jsonschema:"enum=0,enum=21,enum=30,enum=143"`
-	// Outcome is the most severe outcome across all checks. The fields up to FaultyIndexes are copied from the same check.
+	// Outcome is the most severe outcome across all checks. The fields up to FaultyIndexes are
+	// copied from the same check.
 	Outcome Outcome `json:"outcome" jsonschema:"enum=Skipped,enum=Pass,enum=Warning,enum=Reschedule,enum=Fatal"`
 	Scope   Scope   `json:"scope,omitempty" jsonschema:"enum=Node,enum=Job,enum=Peer,enum=Group,enum=Cluster,enum=Unknown"`
 	Reason  string  `json:"reason" jsonschema:"pattern=^[A-Z][A-Za-z0-9]*$,maxLength=128"`

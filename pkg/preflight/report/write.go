@@ -9,8 +9,9 @@ import (
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-// New builds a report from the given checks. The outcome and exit code are determined by the first check with the most
-// severe outcome. If no check failed, the message includes the metrics and the skipped checks.
+// New builds a report from the given checks. The outcome and exit code are determined by the first
+// check with the most severe outcome. If no check failed, the message includes the metrics and the
+// skipped checks.
 func New(checks []Check) Report {
 	worst := Check{Result: Result{Outcome: Skipped, Reason: ReasonAllSkipped}}
 	names := map[Status][]string{}
@@ -52,9 +53,9 @@ func New(checks []Check) Report {
 	}
 }
 
-// Compact encodes the report as JSON of at most limit bytes, for use as a termination message. It omits the
-// message, hint, faulty pods and duration of each check, and truncates the top-level message as needed. It returns
-// an error if the result still exceeds the limit.
+// Compact encodes the report as JSON of at most limit bytes, for use as a termination message. It
+// omits the message, hint, faulty pods and duration of each check, and truncates the top-level
+// message as needed. It returns an error if the result still exceeds the limit.
 func (r Report) Compact(limit int) ([]byte, error) {
 	r.Checks = slices.Clone(r.Checks)
 	for i := range r.Checks {

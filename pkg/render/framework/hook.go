@@ -19,8 +19,8 @@ const (
 	envTerminationLog   = "TRAINJOB_TERMINATION_LOG"
 )
 
-// workerHookEnabled reports whether the runtime enables the worker hook, and the training container neither turns it off
-// nor starts its workers with its own program.
+// workerHookEnabled reports whether the runtime enables the worker hook, and the training container
+// neither turns it off nor starts its workers with its own program.
 func workerHookEnabled(in Input) (bool, field.ErrorList) {
 	if in.Policy.Torch.WorkerHook != trainer.WorkerHookEnabled || nodeEnv(in, envPythonExec) != nil {
 		return false, nil
@@ -40,7 +40,8 @@ func workerHookEnabled(in Input) (bool, field.ErrorList) {
 		[]trainer.WorkerHookMode{trainer.WorkerHookEnabled, trainer.WorkerHookDisabled})}
 }
 
-// addWorkerHook mounts the worker hook in the training container, and makes torchrun start its workers through it.
+// addWorkerHook mounts the worker hook in the training container, and makes torchrun start its
+// workers through it.
 func addWorkerHook(in Input, node *ContainerMutation, out *Output) {
 	node.Mounts = append(node.Mounts, corev1.VolumeMount{Name: hookVolume, MountPath: workerhook.MountPath, ReadOnly: true})
 

@@ -20,7 +20,8 @@ func rendezvousPort() corev1.ContainerPort {
 // firstPodHost returns the DNS name of the trainer pod with index 0.
 func firstPodHost(in Input) string { return podDNSName(in, in.TrainerJob.Name, 0, 0) }
 
-// podDNSName returns the DNS name of the pod with the given completion index in one replica of a replicated job.
+// podDNSName returns the DNS name of the pod with the given completion index in one replica of a
+// replicated job.
 func podDNSName(in Input, rjob string, replica, index int32) string {
 	return fmt.Sprintf("%s-%s-%d-%d.%s", in.TrainJobName, rjob, replica, index, subdomain(in))
 }
@@ -67,7 +68,8 @@ func validatePodHostnames(in Input) field.ErrorList {
 	return errs
 }
 
-// buildRendezvous returns an Output that only adds environment variables and the rendezvous port to the training container.
+// buildRendezvous returns an Output that only adds environment variables and the rendezvous port to
+// the training container.
 func buildRendezvous(in Input, env ...corev1.EnvVar) (Output, field.ErrorList) {
 	if errs := validatePodHostnames(in); len(errs) > 0 {
 		return Output{}, errs

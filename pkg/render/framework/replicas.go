@@ -51,9 +51,10 @@ func trainerJobPath(in Input) *field.Path {
 	return field.NewPath("spec", "template", "spec", "replicatedJobs").Key(in.TrainerJob.Name)
 }
 
-// setIndexesAcrossReplicas makes the indexes unique if the trainer job has multiple replicas, because completion indexes
-// start at 0 in each Job. The downward API does not support arithmetic, so the index variable is set to an expression,
-// which a shell wrapper evaluates before it execs the container command.
+// setIndexesAcrossReplicas makes the indexes unique if the trainer job has multiple replicas,
+// because completion indexes start at 0 in each Job. The downward API does not support arithmetic,
+// so the index variable is set to an expression, which a shell wrapper evaluates before it execs
+// the container command.
 func setIndexesAcrossReplicas(in Input, mutations []ContainerMutation) field.ErrorList {
 	if in.TrainerJob.Replicas <= 1 {
 		return nil
@@ -79,7 +80,8 @@ func setIndexesAcrossReplicas(in Input, mutations []ContainerMutation) field.Err
 				Value: fmt.Sprintf("$(%s)*%d+$(%s)", envReplicaIndex, in.Nodes/in.TrainerJob.Replicas, envPodIndex),
 			})
 
-		// The kubelet unescapes "$$" to "$". The framework's own wrapper runs second, because it can read the index.
+		// The kubelet unescapes "$$" to "$". The framework's own wrapper runs second, because it
+		// can read the index.
 		setIndex := []string{"/bin/sh", "-c", fmt.Sprintf(`export %s=$$(($%[1]s)); exec "$@"`, index), "sh"}
 		mutation.Wrapper = slices.Concat(setIndex, mutation.Wrapper)
 

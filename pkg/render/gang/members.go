@@ -8,8 +8,8 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
-// Members returns the names of the replicated jobs that start at the same time as the primary one. Including pods that start
-// earlier or later would make the gang unschedulable.
+// Members returns the names of the replicated jobs that start at the same time as the primary one.
+// Including pods that start earlier or later would make the gang unschedulable.
 func Members(spec *jobset.JobSetSpec, primary string) sets.Set[string] {
 	jobs := spec.ReplicatedJobs
 	at := slices.IndexFunc(jobs, func(r jobset.ReplicatedJob) bool { return r.Name == primary })
@@ -78,8 +78,9 @@ func requiredPods(in Input, rjob *jobset.ReplicatedJob) int64 {
 	return podCount(rjob)
 }
 
-// gangSize returns the minimum number of pods required to schedule a gang. It excludes members that depend, directly or
-// transitively, on another member, because JobSet creates their pods only after the gang has been scheduled.
+// gangSize returns the minimum number of pods required to schedule a gang. It excludes members that
+// depend, directly or transitively, on another member, because JobSet creates their pods only after
+// the gang has been scheduled.
 func gangSize(in Input, members []*jobset.ReplicatedJob) int64 {
 	var size int64
 	isMember := sets.New(members...)

@@ -16,7 +16,8 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// initExit fails the init container nccl-check, which follows a native sidecar that the kubelet has then killed.
+// initExit fails the init container nccl-check, which follows a native sidecar that the kubelet has
+// then killed.
 func initExit(code int32, reason, message string) builders.PodOption {
 	return func(pod *corev1.Pod) {
 		pod.Spec.InitContainers = []corev1.Container{

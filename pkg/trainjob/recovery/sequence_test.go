@@ -13,7 +13,8 @@ type step struct {
 	change option
 }
 
-// sequence is a series of events that ends an attempt. steps receives the offsets of the clocks of the two pods' nodes.
+// sequence is a series of events that ends an attempt. steps receives the offsets of the clocks of
+// the two pods' nodes.
 type sequence struct {
 	setup []option
 	steps func(skew0, skew1 int) []step
@@ -121,8 +122,8 @@ var sequences = map[string]sequence{
 	},
 }
 
-// TestSequences checks that the root cause depends neither on the nodes' clocks, nor on when the controller syncs, nor on the
-// TrainJob's other parts.
+// TestSequences checks that the root cause depends neither on the nodes' clocks, nor on when the
+// controller syncs, nor on the TrainJob's other parts.
 func TestSequences(t *testing.T) {
 	for name, s := range sequences {
 		t.Run(name, func(t *testing.T) {
@@ -147,8 +148,9 @@ func TestSequences(t *testing.T) {
 	}
 }
 
-// replay applies the steps until the attempt ends, and describes the last decision. The controller sees every version of the
-// pods, but syncs only after the last step and after those whose bit is set in syncs.
+// replay applies the steps until the attempt ends, and describes the last decision. The controller
+// sees every version of the pods, but syncs only after the last step and after those whose bit is
+// set in syncs.
 func replay(w *world, steps []step, syncs int) string {
 	var d recovery.Decision
 	for i, s := range steps {

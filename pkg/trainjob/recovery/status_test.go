@@ -18,7 +18,8 @@ import (
 
 // These tests check that the decision and the status agree on what is lost, succeeded and ready.
 
-// sync updates the status as the controllers do, and returns the pod summary's requeue delay. failure may be nil.
+// sync updates the status as the controllers do, and returns the pod summary's requeue delay.
+// failure may be nil.
 func (w *world) sync(now int, failure *trainjob.ReasonError) time.Duration {
 	in := w.input(now)
 	pods, requeueAfter := podinfo.Summarize(w.job, in.JobSet, in.Children, in.Now)

@@ -1,2 +1,3 @@
-// Package savedlogs defines the ConfigMap in which the controller keeps the end of the log of a TrainJob's failed attempts.
+// Package savedlogs defines the ConfigMap in which the controller keeps the end of the log of a
+// TrainJob's failed attempts.
 package savedlogs

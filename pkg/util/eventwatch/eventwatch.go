@@ -22,12 +22,14 @@ var backoff = wait.Backoff{Duration: time.Second, Factor: 2, Jitter: 0.5, Steps:
 // backoffReset is shorter than the 30 to 60 minutes after which the API server closes a healthy watch.
 const backoffReset = 10 * time.Minute
 
-// Watcher passes the Events that match a field selector to a handler. All fields except FieldSelector are required.
+// Watcher passes the Events that match a field selector to a handler. All fields except
+// FieldSelector are required.
 type Watcher struct {
 	Client        corev1client.EventInterface
 	FieldSelector string
-	// Handle receives the existing Events, and then each change. The watch waits while it blocks. After a reconnection, it
-	// receives the existing Events again, but not the deletions that it has missed.
+	// Handle receives the existing Events, and then each change. The watch waits while it blocks.
+	// After a reconnection, it receives the existing Events again, but not the deletions that it
+	// has missed.
 	Handle func(watch.EventType, *corev1.Event)
 	// CountError is called for each watch that fails.
 	CountError func()

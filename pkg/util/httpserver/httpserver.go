@@ -21,8 +21,8 @@ const (
 	// defaultMaxHeaderBytes is enough for a ServiceAccount token. net/http allows another 4 KiB.
 	defaultMaxHeaderBytes = 4 << 10
 
-	// Per-client rate limit for TLS handshakes, in handshakes per second. It is high enough for an API server or a proxy
-	// that opens a connection for each request.
+	// Per-client rate limit for TLS handshakes, in handshakes per second. It is high enough for an
+	// API server or a proxy that opens a connection for each request.
 	handshakeRate  = 500
 	handshakeBurst = 2000
 )
@@ -34,8 +34,9 @@ type GetCertificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 type Options struct {
 	// ShutdownTimeout is how long Stop waits for in-flight requests.
 	ShutdownTimeout time.Duration
-	// MaxConnections limits the number of open connections. Zero means 128. In the worst case, a connection uses
-	// 30 times the size of its request headers, which is about 250 KiB with the default http.Server.MaxHeaderBytes.
+	// MaxConnections limits the number of open connections. Zero means 128. In the worst case, a
+	// connection uses 30 times the size of its request headers, which is about 250 KiB with the
+	// default http.Server.MaxHeaderBytes.
 	MaxConnections int
 }
 
@@ -50,8 +51,9 @@ type Server struct {
 // Start listens on server.Addr and serves until Stop is called. Requests inherit the values of
 // ctx, such as its logger, but not its cancellation.
 //
-// When the number of connections exceeds options.MaxConnections, the server closes a connection of the client that has
-// the most, and cancels its requests. Keep-alive is disabled near the limit. server.MaxHeaderBytes defaults to 4 KiB.
+// When the number of connections exceeds options.MaxConnections, the server closes a connection of
+// the client that has the most, and cancels its requests. Keep-alive is disabled near the limit.
+// server.MaxHeaderBytes defaults to 4 KiB.
 //
 // If server.TLSConfig is set, Start serves HTTP/1.1 over TLS. HTTP/2 is disabled because its
 // streams would bypass the connection limit. Connection errors are logged at -v=2, because any
@@ -134,8 +136,8 @@ func (w logWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// ClientIP returns the IP address that identifies the sender of r. It ignores headers such as X-Forwarded-For,
-// which the sender controls.
+// ClientIP returns the IP address that identifies the sender of r. It ignores headers such as
+// X-Forwarded-For, which the sender controls.
 func ClientIP(r *http.Request) string { return hostFromAddress(r.RemoteAddr) }
 
 func hostFromAddress(address string) string {

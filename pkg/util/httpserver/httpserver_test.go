@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// startWithRequest starts a server, sends a request, and returns once the request has reached the handler. The
-// channel receives the client's error.
+// startWithRequest starts a server, sends a request, and returns once the request has reached the
+// handler. The channel receives the client's error.
 func startWithRequest(ctx context.Context, t *testing.T, timeout time.Duration, handle func(*http.Request)) (*Server, <-chan error) {
 	t.Helper()
 	arrived, done := make(chan struct{}), make(chan error, 1)

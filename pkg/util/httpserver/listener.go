@@ -12,8 +12,9 @@ import (
 // responseBytesPerSlot is the size of an unread response that counts as one more connection.
 const responseBytesPerSlot = 512 << 10
 
-// listener limits the number of open connections. When the limit is exceeded, it closes the least recently used
-// connection of the client that has the most. Unlike netutil.LimitListener, it never blocks other clients.
+// listener limits the number of open connections. When the limit is exceeded, it closes the least
+// recently used connection of the client that has the most. Unlike netutil.LimitListener, it never
+// blocks other clients.
 type listener struct {
 	net.Listener
 	limit int
@@ -63,8 +64,9 @@ func (l *listener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// addSlots adds n slots to c, and closes connections until the total is within the limit. If no client uses more slots
-// than the client of c, that client loses a connection, so a new client does not interrupt another's only request.
+// addSlots adds n slots to c, and closes connections until the total is within the limit. If no
+// client uses more slots than the client of c, that client loses a connection, so a new client does
+// not interrupt another's only request.
 func (l *listener) addSlots(c *conn, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -114,8 +116,8 @@ func (c *client) remove(target *conn) {
 	c.conns = slices.DeleteFunc(c.conns, func(other *conn) bool { return other == target })
 }
 
-// startRequest marks the connection of r as recently used. It reports whether the connection can be kept alive after the
-// response. The last quarter of the slots is reserved for new connections.
+// startRequest marks the connection of r as recently used. It reports whether the connection can be
+// kept alive after the response. The last quarter of the slots is reserved for new connections.
 func (l *listener) startRequest(r *http.Request) (keepAlive bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,8 +145,8 @@ func (l *listener) connContext(ctx context.Context, accepted net.Conn) context.C
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// WriteBody writes the response body for request r. Until the client has read it, each 512 KiB of the body counts
-// toward Options.MaxConnections. Use it for responses that can be large.
+// WriteBody writes the response body for request r. Until the client has read it, each 512 KiB of
+// the body counts toward Options.MaxConnections. Use it for responses that can be large.
 func WriteBody(w http.ResponseWriter, r *http.Request, body []byte) {
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
 		slots := len(body) / responseBytesPerSlot

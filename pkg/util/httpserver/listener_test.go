@@ -26,8 +26,8 @@ const testMaxConnections, testMemoryLimit = 24, 8 << 20
 
 var insecureTLSConfig = &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}
 
-// startTLS starts a server without timeouts, so that only the connection limit closes connections. Requests for
-// /wait block until they are canceled.
+// startTLS starts a server without timeouts, so that only the connection limit closes connections.
+// Requests for /wait block until they are canceled.
 func startTLS(t *testing.T) *Server {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -143,7 +143,8 @@ func TestConnectionFloodSharedIP(t *testing.T) {
 	expectResponse(t, dialFrom(t, "127.0.0.1", server))
 }
 
-// In-flight requests must still complete when the server is overloaded by many clients that each have one connection.
+// In-flight requests must still complete when the server is overloaded by many clients that each
+// have one connection.
 func TestOverloadRejectsNewConnections(t *testing.T) {
 	server := startTLS(t)
 	var conns []net.Conn

@@ -20,7 +20,8 @@ type RateLimiter struct {
 	buckets *lru.Cache
 }
 
-// NewRateLimiter returns a RateLimiter whose buckets have a capacity of burst and refill at perSecond tokens per second.
+// NewRateLimiter returns a RateLimiter whose buckets have a capacity of burst and refill at
+// perSecond tokens per second.
 func NewRateLimiter(perSecond rate.Limit, burst int) *RateLimiter {
 	return &RateLimiter{rate: perSecond, burst: burst, buckets: lru.New(maxLimiterKeys)}
 }

@@ -22,8 +22,8 @@ type clientSlots struct {
 	users int
 }
 
-// NewSemaphore returns a Semaphore with total slots and a limit of perClient slots per client. Up to maxQueued
-// requests can be queued, not counting those that are blocked by the per-client limit.
+// NewSemaphore returns a Semaphore with total slots and a limit of perClient slots per client. Up
+// to maxQueued requests can be queued, not counting those that are blocked by the per-client limit.
 func NewSemaphore(total, perClient, maxQueued int) *Semaphore {
 	return &Semaphore{
 		slots:     make(chan struct{}, total),
@@ -33,8 +33,8 @@ func NewSemaphore(total, perClient, maxQueued int) *Semaphore {
 	}
 }
 
-// Acquire waits for a slot and returns the function that releases it. It returns false if the queue is full or ctx
-// is done first.
+// Acquire waits for a slot and returns the function that releases it. It returns false if the queue
+// is full or ctx is done first.
 func (s *Semaphore) Acquire(ctx context.Context, client string) (release func(), ok bool) {
 	s.mu.Lock()
 	if s.clients[client] == nil {

@@ -1,2 +1,3 @@
-// Package logtail reads the end of a container's log with bounded memory, for the controller and the history server.
+// Package logtail reads the end of a container's log with bounded memory, for the controller and
+// the history server.
 package logtail

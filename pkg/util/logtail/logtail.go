@@ -25,7 +25,8 @@ const (
 // ErrUnavailable means that reading the log again cannot succeed.
 var ErrUnavailable = errors.New("the log is not available")
 
-// kubeletErrorRegexp matches the errors that the kubelet sends with status 200 if the container has been removed.
+// kubeletErrorRegexp matches the errors that the kubelet sends with status 200 if the container has
+// been removed.
 var kubeletErrorRegexp = regexp.MustCompile(
 	`^(unable to retrieve container logs for|failed to try resolving symlinks in path|failed to open log file) .*$`)
 
@@ -36,13 +37,15 @@ var lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 type Tail struct {
 	// Text has no timestamps.
 	Text string
-	// PrintTimes maps a line of Text to the last time at which it was printed, by the node's clock. It is empty unless timestamps
-	// were requested. It omits the updates of a progress bar, which share the timestamp of the first one.
+	// PrintTimes maps a line of Text to the last time at which it was printed, by the node's clock.
+	// It is empty unless timestamps were requested. It omits the updates of a progress bar, which
+	// share the timestamp of the first one.
 	PrintTimes map[string]time.Time
 }
 
-// Read returns at most the last maxBytes of a container's log, as valid UTF-8 without control characters and with
-// credentials masked. It returns an error, rather than the middle of the log, if it does not reach the end.
+// Read returns at most the last maxBytes of a container's log, as valid UTF-8 without control
+// characters and with credentials masked. It returns an error, rather than the middle of the log,
+// if it does not reach the end.
 //
 // Set options.TailLines to reduce the transfer. options.LimitBytes would select the beginning of those lines.
 func Read(ctx context.Context, pods corev1client.PodInterface, pod string, options *corev1.PodLogOptions, maxBytes int) (Tail, error) {
@@ -89,7 +92,8 @@ func sanitize(text string) string {
 	return redact.Sanitize(strings.ToValidUTF8(lineEndings.Replace(text), "\ufffd"))
 }
 
-// cutTimestamps removes the timestamp that the kubelet puts before each line, and returns the times of the sanitized lines.
+// cutTimestamps removes the timestamp that the kubelet puts before each line, and returns the times
+// of the sanitized lines.
 func cutTimestamps(log string) (string, map[string]time.Time) {
 	var text strings.Builder
 	printTimes := map[string]time.Time{}
@@ -120,7 +124,8 @@ func Shorten(log string, maxBytes int) string {
 	return strings.ToValidUTF8(skipPartialLine(log[len(log)-maxBytes:]), "")
 }
 
-// skipPartialLine removes the first line or, if that is very long, enough of it to remove the rest of a secret.
+// skipPartialLine removes the first line or, if that is very long, enough of it to remove the rest
+// of a secret.
 func skipPartialLine(text string) string {
 	limit := min(len(text), maxSecretBytes)
 	if i := strings.IndexByte(text[:limit], '\n'); i >= 0 {

@@ -11,7 +11,8 @@ import (
 // ErrPanicked omits the panic's value, which can quote text that has not been masked yet.
 var ErrPanicked = errors.New("internal error: recovered from a panic")
 
-// Catch calls f. If f panics, Catch logs the stack and returns ErrPanicked. f must release its locks with defer.
+// Catch calls f. If f panics, Catch logs the stack and returns ErrPanicked. f must release its
+// locks with defer.
 func Catch(logger klog.Logger, f func()) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {

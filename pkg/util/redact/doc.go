@@ -1,2 +1,3 @@
-// Package redact masks secrets and removes control characters in text that a tenant controls, such as a log or a command line.
+// Package redact masks secrets and removes control characters in text that a tenant controls, such
+// as a log or a command line.
 package redact

@@ -10,21 +10,24 @@ import (
 const MaskedValue = "(masked)"
 
 var (
-	// secretNameRegexp matches the names of settings that typically hold secrets. It does not match common training
-	// settings such as TOKENIZERS_PARALLELISM and MAX_TOKENS.
+	// secretNameRegexp matches the names of settings that typically hold secrets. It does not match
+	// common training settings such as TOKENIZERS_PARALLELISM and MAX_TOKENS.
 	secretNameRegexp = regexp.MustCompile(`(?i)(token|secret|password|passwd|passphrase|credentials?|` +
 		`(api|access|account|private|secret)_?key)([^a-z]|$)` +
 		`|(^|[^a-z])(auth|authorization|cookie|pass|pwd|keys?|sig|signature)([^a-z]|$)`)
-	// secretNameHints has a substring of every match of secretNameRegexp, which is too slow to run on each word of a log.
+	// secretNameHints has a substring of every match of secretNameRegexp, which is too slow to run
+	// on each word of a log.
 	secretNameHints = []string{"token", "secret", "pass", "credential", "key", "auth", "cookie", "pwd", "sig"}
-	// passwordNameRegexp matches the names of settings that are treated as secrets even if the value is numeric.
+	// passwordNameRegexp matches the names of settings that are treated as secrets even if the
+	// value is numeric.
 	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd)|PASS$|-pass$|^pass$`)
 	// tokenizerNameRegexp matches the names of a tokenizer's special tokens.
 	tokenizerNameRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(bos|eos|pad|unk|sep|cls|mask)[_-]token`)
 	// literalRegexp matches a number with an optional unit, or a constant, at the start of a value.
 	literalRegexp = regexp.MustCompile(`^([-+]?(\d{1,12}(\.\d*)?|\.\d+)([eE][-+]?\d+)?(%|[mnuµ]?s|[kKMB])?(/\w{1,6})?` +
 		`|(?i:-?inf|nan|true|false|none|null))([\s,;&|)}\]"'\\]|$)`)
-	// expressionRegexp matches code that refers to a secret without containing it, such as $HF_TOKEN or os.environ["HF_TOKEN"].
+	// expressionRegexp matches code that refers to a secret without containing it, such as
+	// $HF_TOKEN or os.environ["HF_TOKEN"].
 	expressionRegexp = regexp.MustCompile(`^(\$[({A-Z_]|[a-z_]+(\.\w+)+[(\[]|(tensor|array|getenv|getpass)\(|` +
 		`(lambda|str)([\s,):]|$)|[{\[](["'\s\]}]|\d+[.,]|$))`)
 
@@ -38,14 +41,15 @@ var (
 	openingQuoteRegexp = regexp.MustCompile(`^[ \t]*[bfru]?("""|'''|\\?["'])`)
 	authSchemeRegexp   = regexp.MustCompile(`^(?i:bearer|basic|token) +`)
 
-	// secretPatterns lists the secrets that are detected by format rather than by name. Each regular expression is evaluated
-	// only if the text contains one of the substrings in hints.
+	// secretPatterns lists the secrets that are detected by format rather than by name. Each
+	// regular expression is evaluated only if the text contains one of the substrings in hints.
 	secretPatterns = []struct {
 		hints       []string
 		pattern     *regexp.Regexp
 		replacement string
 	}{
-		// A password in a URL can contain unescaped / and @. Two to five digits before a slash are a port, not a password.
+		// A password in a URL can contain unescaped / and @. Two to five digits before a slash are
+		// a port, not a password.
 		{
 			hints:       []string{"://"},
 			pattern:     regexp.MustCompile(`://([^/\s"':\[]*:(\d*[^\d/\s"']|\d?/|\d{6})[^\s"']*|[^/\s"']+)@`),
@@ -98,14 +102,17 @@ const (
 // It ensures that masking runs in linear time.
 const maxLookaheadBytes = 64
 
-// Sanitize prepares the output of a container for display. It removes control characters, and then masks secrets.
+// Sanitize prepares the output of a container for display. It removes control characters, and then
+// masks secrets.
 func Sanitize(text string) string { return MaskSecrets(StripControl(text)) }
 
-// StripControl removes ANSI control sequences, invisible formatting characters, and control characters other than newline and tab.
+// StripControl removes ANSI control sequences, invisible formatting characters, and control
+// characters other than newline and tab.
 func StripControl(text string) string { return controlRegexp.ReplaceAllLiteralString(text, "") }
 
-// IsSecret reports whether the value of a setting, such as an environment variable or a flag, is probably a secret.
-// A number is a secret only if the name suggests a password, so metrics such as mean_token_accuracy are not secrets.
+// IsSecret reports whether the value of a setting, such as an environment variable or a flag, is
+// probably a secret. A number is a secret only if the name suggests a password, so metrics such as
+// mean_token_accuracy are not secrets.
 func IsSecret(name, value string) bool {
 	if value == "" || !secretNameRegexp.MatchString(name) || tokenizerNameRegexp.MatchString(name) {
 		return false
@@ -113,9 +120,9 @@ func IsSecret(name, value string) bool {
 	return !literalRegexp.MatchString(value) || passwordNameRegexp.MatchString(name)
 }
 
-// MaskSecrets replaces the secrets in text with MaskedValue, on a best-effort basis. It detects well-known credential formats,
-// and values assigned to sensitive names in command lines, Python source, JSON, YAML, HTTP headers and URLs. It is
-// idempotent and runs in linear time.
+// MaskSecrets replaces the secrets in text with MaskedValue, on a best-effort basis. It detects
+// well-known credential formats, and values assigned to sensitive names in command lines, Python
+// source, JSON, YAML, HTTP headers and URLs. It is idempotent and runs in linear time.
 func MaskSecrets(text string) string {
 	for _, secret := range secretPatterns {
 		for _, hint := range secret.hints {
@@ -161,8 +168,8 @@ func endsName(r rune) bool {
 	}
 }
 
-// findSecret returns the position of a secret value in text, or an empty range if there is none. text is the input
-// that follows the setting's name.
+// findSecret returns the position of a secret value in text, or an empty range if there is none.
+// text is the input that follows the setting's name.
 func findSecret(name, text string) (start, end int) {
 	lower := strings.ToLower(name)
 	hasHint := slices.ContainsFunc(secretNameHints, func(hint string) bool { return strings.Contains(lower, hint) })
@@ -216,8 +223,9 @@ func findSecret(name, text string) (start, end int) {
 	return start, start + len(strings.TrimRight(value, `,)}]\`))
 }
 
-// isSecretAssignment reports whether a secret is assigned to name. syntax is a submatch index of separatorRegexp, quote
-// is the value's opening quote, if any, and value is the text that follows it.
+// isSecretAssignment reports whether a secret is assigned to name. syntax is a submatch index of
+// separatorRegexp, quote is the value's opening quote, if any, and value is the text that follows
+// it.
 func isSecretAssignment(name string, syntax int, quote, value string) bool {
 	if !IsSecret(name, value) || strings.HasPrefix(value, MaskedValue) || isExpression(quote, value) {
 		return false
@@ -238,14 +246,16 @@ func isSecretAssignment(name string, syntax int, quote, value string) bool {
 	return true
 }
 
-// isExpression reports whether a value refers to a secret instead of containing it, like os.environ["X"] or "$X".
+// isExpression reports whether a value refers to a secret instead of containing it, like
+// os.environ["X"] or "$X".
 func isExpression(quote, value string) bool {
 	isShellExpansion := quote == `"` && strings.HasPrefix(value, "$")
 	isEvaluated := quote == "" || isShellExpansion
 	return isEvaluated && expressionRegexp.MatchString(value)
 }
 
-// quotedValueLength returns the index of the closing quote in text, or the length of text if it was truncated.
+// quotedValueLength returns the index of the closing quote in text, or the length of text if it was
+// truncated.
 func quotedValueLength(text, quote string) int {
 	for i := 0; i < len(text); i++ {
 		if strings.HasPrefix(text[i:], quote) {
@@ -258,7 +268,8 @@ func quotedValueLength(text, quote string) int {
 	return len(text)
 }
 
-// isProse reports whether word, followed by rest, continues a message such as "failed to fetch token: connection refused".
+// isProse reports whether word, followed by rest, continues a message such as "failed to fetch
+// token: connection refused".
 func isProse(word, rest string) bool {
 	return strings.HasPrefix(rest, " ") && len(word) < 16 && strings.Trim(word, proseCharacters) == ""
 }

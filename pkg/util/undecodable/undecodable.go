@@ -19,11 +19,13 @@ import (
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-// Annotation marks a placeholder, and holds the message of Err. The key is deliberately invalid, so that the API server
-// rejects both a tenant's object that has it and an attempt to write a placeholder.
+// Annotation marks a placeholder, and holds the message of Err. The key is deliberately invalid, so
+// that the API server rejects both a tenant's object that has it and an attempt to write a
+// placeholder.
 const Annotation = "trainer.kubeflow.org/decoding error"
 
-// Err returns nil unless obj is a placeholder. The error names the object, and reports why it cannot be decoded.
+// Err returns nil unless obj is a placeholder. The error names the object, and reports why it
+// cannot be decoded.
 func Err(obj interface{ GetAnnotations() map[string]string }) error {
 	if message, found := obj.GetAnnotations()[Annotation]; found {
 		return errors.New(message)
@@ -31,8 +33,8 @@ func Err(obj interface{ GetAnnotations() map[string]string }) error {
 	return nil
 }
 
-// NewRESTClient returns a client to pass to the generated clientset's New. It is the client that NewForConfig creates, except
-// that it returns placeholders.
+// NewRESTClient returns a client to pass to the generated clientset's New. It is the client that
+// NewForConfig creates, except that it returns placeholders.
 func NewRESTClient(config *rest.Config) (rest.Interface, error) {
 	config = rest.CopyConfig(config)
 	config.GroupVersion = new(trainer.SchemeGroupVersion)

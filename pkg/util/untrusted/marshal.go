@@ -9,8 +9,9 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// MarshalYAML is like Marshal of sigs.k8s.io/yaml, but accepts every string that the API server does. That function parses
-// its own JSON as YAML, which fails for some characters and for long keys.
+// MarshalYAML is like Marshal of sigs.k8s.io/yaml, but accepts every string that the API server
+// does. That function parses its own JSON as YAML, which fails for some characters and for long
+// keys.
 func MarshalYAML(value any) ([]byte, error) {
 	document, err := json.Marshal(value)
 	if err != nil {
@@ -19,8 +20,8 @@ func MarshalYAML(value any) ([]byte, error) {
 	return yaml.JSONToYAML(MarkLongKeys(EscapeUnprintable(document)))
 }
 
-// EscapeUnprintable escapes the characters of a JSON document that YAML does not allow literally. They can only occur inside
-// strings, so the result is the same JSON value.
+// EscapeUnprintable escapes the characters of a JSON document that YAML does not allow literally.
+// They can only occur inside strings, so the result is the same JSON value.
 func EscapeUnprintable(document []byte) []byte {
 	escaped := make([]byte, 0, len(document))
 	for _, r := range string(document) {
@@ -46,7 +47,8 @@ const maxImplicitKeyLength = 1024
 // jsonString matches a string in compact JSON, and the colon that follows if it is a key.
 var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*":?`)
 
-// MarkLongKeys adds the question marks that YAML requires to a compact JSON document. If it adds any, the result is not JSON.
+// MarkLongKeys adds the question marks that YAML requires to a compact JSON document. If it adds
+// any, the result is not JSON.
 func MarkLongKeys(document []byte) []byte {
 	return jsonString.ReplaceAllFunc(document, func(text []byte) []byte {
 		if len(text) > maxImplicitKeyLength && text[len(text)-1] == ':' {

@@ -10,8 +10,9 @@ import (
 	"sync"
 )
 
-// MaxDecodedBytes limits the memory that the lists, maps and strings of one decoded object can use. It is twice the
-// size limit of etcd, which leaves room for about 20,000 environment variables next to a script of 1.5 MiB.
+// MaxDecodedBytes limits the memory that the lists, maps and strings of one decoded object can use.
+// It is twice the size limit of etcd, which leaves room for about 20,000 environment variables next
+// to a script of 1.5 MiB.
 const MaxDecodedBytes = 3 << 20
 
 // maxValueBytes exceeds the size of the largest struct in the APIs, not counting what it refers to.
@@ -31,7 +32,8 @@ func (e *TooLargeError) Error() string {
 	return fmt.Sprintf("the object needs more than %d MiB of memory when decoded: %s", MaxDecodedBytes>>20, fix)
 }
 
-// Size returns the approximate number of bytes that a decoded API object refers to. It counts shared strings repeatedly.
+// Size returns the approximate number of bytes that a decoded API object refers to. It counts
+// shared strings repeatedly.
 func Size(object any) int { return sizeOf(reflect.ValueOf(object)) }
 
 // CheckSize returns a *TooLargeError if the Size of object exceeds MaxDecodedBytes.
@@ -79,15 +81,16 @@ const minMapEntries = 4
 // mapEntrySize returns the memory used by an entry of a map that is half full.
 func mapEntrySize(t reflect.Type) int { return 2 * int(t.Key().Size()+t.Elem().Size()) }
 
-// isSmall reports whether a JSON document is within MaxDecodedBytes regardless of its type. It is much faster than
-// decoding, and true for typical objects.
+// isSmall reports whether a JSON document is within MaxDecodedBytes regardless of its type. It is
+// much faster than decoding, and true for typical objects.
 func isSmall(document []byte) bool {
 	values := bytes.Count(document, []byte(",")) + bytes.Count(document, []byte("{")) + bytes.Count(document, []byte("["))
 	return len(document)+values*maxValueBytes <= MaxDecodedBytes
 }
 
-// checkDocument returns a *TooLargeError if decoding a JSON document into type t would allocate more than limit bytes.
-// It runs in linear time and does not retain what it reads. It leaves syntax and type errors to the decoder.
+// checkDocument returns a *TooLargeError if decoding a JSON document into type t would allocate
+// more than limit bytes. It runs in linear time and does not retain what it reads. It leaves syntax
+// and type errors to the decoder.
 func checkDocument(document []byte, t reflect.Type, limit int) error {
 	if !json.Valid(document) { // This also limits the nesting depth.
 		return nil
@@ -103,7 +106,8 @@ func checkDocument(document []byte, t reflect.Type, limit int) error {
 	return nil
 }
 
-// meter computes the Size that a valid JSON document would have when decoded. It stops when size exceeds limit.
+// meter computes the Size that a valid JSON document would have when decoded. It stops when size
+// exceeds limit.
 type meter struct {
 	decoder *json.Decoder
 	size    int
@@ -123,7 +127,8 @@ type skipped struct{}
 
 func (*skipped) UnmarshalJSON([]byte) error { return nil }
 
-// measure reads the next value, which is decoded into type t. A nil type means that the decoder ignores the value.
+// measure reads the next value, which is decoded into type t. A nil type means that the decoder
+// ignores the value.
 func (m *meter) measure(t reflect.Type) {
 	if t == nil {
 		_ = m.decoder.Decode(&skipped{}) // The document is valid.
@@ -196,7 +201,8 @@ func nextKey(decoder *json.Decoder) string {
 	return key
 }
 
-// fieldType returns the type that the entry key of a JSON object is decoded into, or nil if t has no such field.
+// fieldType returns the type that the entry key of a JSON object is decoded into, or nil if t has
+// no such field.
 func fieldType(t reflect.Type, key string) reflect.Type { return jsonFields(t)[foldCase(key)] }
 
 // foldCase maps keys that encoding/json considers equal to the same string.
@@ -205,8 +211,9 @@ func foldCase(key string) string { return strings.ToLower(strings.ToUpper(key)) 
 // fieldCache holds the results of jsonFields by type.
 var fieldCache sync.Map
 
-// jsonFields returns the types of a struct's fields by their case-folded JSON names. The result is empty for other types,
-// and for types that decode themselves. Those, like managedFields, keep at most a copy of the document.
+// jsonFields returns the types of a struct's fields by their case-folded JSON names. The result is
+// empty for other types, and for types that decode themselves. Those, like managedFields, keep at
+// most a copy of the document.
 func jsonFields(t reflect.Type) map[string]reflect.Type {
 	if cached, found := fieldCache.Load(t); found {
 		return cached.(map[string]reflect.Type)

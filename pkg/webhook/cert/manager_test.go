@@ -143,8 +143,9 @@ func (f *fixture) servingCertificate(m *Manager) *tls.Certificate {
 	return cert
 }
 
-// expectTrusted checks every few seconds that the replicas are ready, and that their certificates are accepted by
-// an API server with either the current or a stale CA bundle. It returns the number of certificates observed.
+// expectTrusted checks every few seconds that the replicas are ready, and that their certificates
+// are accepted by an API server with either the current or a stale CA bundle. It returns the number
+// of certificates observed.
 func (f *fixture) expectTrusted(d time.Duration, replicas ...*Manager) int {
 	f.Helper()
 	seen := map[string]bool{}
@@ -259,7 +260,8 @@ func TestExpiringCA(t *testing.T) {
 	})
 }
 
-// A replica whose CA was dropped from the bundle must switch to the new CA without waiting for propagationDelay.
+// A replica whose CA was dropped from the bundle must switch to the new CA without waiting for
+// propagationDelay.
 func TestCAReplacementByNewReplica(t *testing.T) {
 	runWithFixture(t, func(f *fixture) {
 		old := f.start(f.config())
@@ -314,7 +316,8 @@ func TestNotReady(t *testing.T) {
 	})
 }
 
-// writeFiles writes a new certificate for the hosts and returns its chain, which is also used as the CA bundle.
+// writeFiles writes a new certificate for the hosts and returns its chain, which is also used as
+// the CA bundle.
 func (f *fixture) writeFiles(dir string, hosts ...string) []byte {
 	f.Helper()
 	cert, key, err := certutil.GenerateSelfSignedCertKey(hosts[0], nil, hosts[1:])

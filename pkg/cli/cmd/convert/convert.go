@@ -84,7 +84,8 @@ type conversion struct {
 	found bool
 }
 
-// addFromCluster converts a PyTorchJob in the cluster. arg is NAME, or TYPE/NAME as printed by kubectl get -o name.
+// addFromCluster converts a PyTorchJob in the cluster. arg is NAME, or TYPE/NAME as printed by
+// kubectl get -o name.
 func (c *conversion) addFromCluster(ctx context.Context, arg string) error {
 	name := arg
 	if kind, rest, hasKind := strings.Cut(arg, "/"); hasKind {

@@ -20,8 +20,8 @@ import (
 // maxHistoryResponseBytes limits the response size. It is much larger than the maximum record size.
 const maxHistoryResponseBytes = 64 << 20
 
-// historyClient is a client for the history server. It sends credentials only to the configured host, and only over
-// HTTPS. It removes control characters from all responses.
+// historyClient is a client for the history server. It sends credentials only to the configured
+// host, and only over HTTPS. It removes control characters from all responses.
 type historyClient struct {
 	base      *url.URL
 	client    *http.Client
@@ -63,14 +63,15 @@ func (o *historyOptions) newClient() (*historyClient, error) {
 		client: &http.Client{
 			Transport: roundTripper,
 			Timeout:   time.Minute,
-			// Do not follow redirects, because the transport would send the credentials to the redirect target.
+			// Do not follow redirects, because the transport would send the credentials to the
+			// redirect target.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}, nil
 }
 
-// transportConfig returns the user's credentials from the kubeconfig. It omits settings that are specific to the API
-// server, such as insecure-skip-tls-verify.
+// transportConfig returns the user's credentials from the kubeconfig. It omits settings that are
+// specific to the API server, such as insecure-skip-tls-verify.
 func (o *historyOptions) transportConfig() (*transport.Config, error) {
 	restConfig, err := o.Config.ToRESTConfig()
 	if err != nil {
@@ -108,7 +109,8 @@ func (c *historyClient) get(ctx context.Context, into any, query url.Values, pat
 
 	response, err := c.client.Do(request)
 	if err != nil {
-		// Sanitize the error, which may quote the server certificate. Do not wrap it, or it would be treated as an API server error.
+		// Sanitize the error, which may quote the server certificate. Do not wrap it, or it would
+		// be treated as an API server error.
 		return fmt.Errorf("failed to query the history server: %s", redact.StripControl(err.Error()))
 	}
 	defer response.Body.Close()

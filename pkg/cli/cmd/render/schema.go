@@ -67,7 +67,8 @@ func lazySchema(kind string) func() (*crdSchema, error) {
 	})
 }
 
-// validateSchema checks a YAML document against the CRD of its kind, as the API server does when the object is created.
+// validateSchema checks a YAML document against the CRD of its kind, as the API server does when
+// the object is created.
 func validateSchema(id cluster.ObjectID, document []byte) error {
 	s, err := crdSchemas[id.Kind]()
 	if err != nil {

@@ -15,11 +15,12 @@ import (
 	"github.com/trainjob/controller/pkg/cli/launch"
 )
 
-// generateDirName returns a new directory each time. A deleted TrainJob of the same name may have left its results on the claim.
+// generateDirName returns a new directory each time. A deleted TrainJob of the same name may have
+// left its results on the claim.
 func generateDirName(job *trainer.TrainJob) string { return job.Name + "-" + rand.String(5) }
 
-// renewWrapper makes the copy of a TrainJob unpack its code again, in a new directory unless the user has named one. It returns
-// that directory, or nil if the TrainJob has none.
+// renewWrapper makes the copy of a TrainJob unpack its code again, in a new directory unless the
+// user has named one. It returns that directory, or nil if the TrainJob has none.
 func renewWrapper(job *trainer.TrainJob) *launch.Workdir {
 	settings, found := launch.GetSettings(job)
 	if !found {
@@ -36,7 +37,8 @@ func renewWrapper(job *trainer.TrainJob) *launch.Workdir {
 	return settings.Workdir
 }
 
-// checkWorkdir verifies that all training pods can write to the claim of --workdir, unless the user cannot read the claim.
+// checkWorkdir verifies that all training pods can write to the claim of --workdir, unless the user
+// cannot read the claim.
 func checkWorkdir(ctx context.Context, c *cluster.Client, p *plan) error {
 	if p.workdir == nil {
 		return nil

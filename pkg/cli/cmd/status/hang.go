@@ -21,8 +21,9 @@ import (
 // hangCheckTimeout is how long the status command waits for the diagnosis of a hang.
 const hangCheckTimeout = 2 * time.Second
 
-// findHang asks one running pod for the worker hook's diagnosis of a hang, and returns "" if there is none. It returns an error
-// if the user lacks the permission, or if the pod takes longer than hangCheckTimeout.
+// findHang asks one running pod for the worker hook's diagnosis of a hang, and returns "" if there
+// is none. It returns an error if the user lacks the permission, or if the pod takes longer than
+// hangCheckTimeout.
 func findHang(ctx context.Context, c *cluster.Client, objects *inspect.Objects) (string, error) {
 	pods := inspect.LatestPods(objects.Pods)
 	i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool {

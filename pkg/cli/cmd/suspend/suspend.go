@@ -106,8 +106,8 @@ func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client
 	return o.Print(job, operation)
 }
 
-// rejectIfKueueManages returns an error if the TrainJob has a Workload. Kueue reverts a change of spec.suspend, but only after the
-// pods have stopped.
+// rejectIfKueueManages returns an error if the TrainJob has a Workload. Kueue reverts a change of
+// spec.suspend, but only after the pods have stopped.
 func rejectIfKueueManages(ctx context.Context, c *cluster.Client, job *trainer.TrainJob, operation string) error {
 	objects := &inspect.Objects{Job: job}
 	err := c.ReadWorkload(ctx, objects)

@@ -36,7 +36,8 @@ const (
 
 // FrontProxy configures request header authentication, like the --requestheader-* flags of kube-apiserver.
 type FrontProxy struct {
-	// CAFile is the CA bundle that verifies the proxy's client certificate. If it is empty, the headers are ignored.
+	// CAFile is the CA bundle that verifies the proxy's client certificate. If it is empty, the
+	// headers are ignored.
 	CAFile string
 	// Names lists the allowed common names of the certificate. If it is empty, any name is allowed.
 	Names []string
@@ -51,14 +52,16 @@ type Authorizer struct {
 	authorizer    authorizer.Authorizer
 	reviews       *httpserver.ReviewLimiter
 	accessReviews *httpserver.Semaphore
-	// known holds the hashes of previously authenticated credentials. These credentials bypass the rate limiter, so
-	// that a burst of requests does not affect authenticated users, even if they connect through the same proxy.
+	// known holds the hashes of previously authenticated credentials. These credentials bypass the
+	// rate limiter, so that a burst of requests does not affect authenticated users, even if they
+	// connect through the same proxy.
 	known *lru.Cache
 }
 
 // New returns an Authorizer for the cluster in config. It reloads the CA bundles until ctx is canceled.
 func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorizer, error) {
-	// Use two clients with independent rate limits, so that a burst of TokenReviews cannot delay SubjectAccessReviews.
+	// Use two clients with independent rate limits, so that a burst of TokenReviews cannot delay
+	// SubjectAccessReviews.
 	tokens, tokensErr := kubernetes.NewForConfig(config)
 	client, err := kubernetes.NewForConfig(config)
 	if err := errors.Join(tokensErr, err); err != nil {
@@ -120,9 +123,10 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 	return a, nil
 }
 
-// Authenticate returns the user who sent r. It returns auth.ErrTooManyRequests if r has credentials that have not been
-// seen before and exceeds the limits of httpserver.ReviewLimiter. Like the API server, it returns
-// auth.ErrUnauthenticated if the credentials are invalid or the TokenReview request fails.
+// Authenticate returns the user who sent r. It returns auth.ErrTooManyRequests if r has credentials
+// that have not been seen before and exceeds the limits of httpserver.ReviewLimiter. Like the API
+// server, it returns auth.ErrUnauthenticated if the credentials are invalid or the TokenReview
+// request fails.
 func (a *Authorizer) Authenticate(r *http.Request) (*auth.User, error) {
 	var certificate []byte
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
