@@ -12,9 +12,9 @@ var (
 		`(?:try|type|see|run|use) .*(?:--help|for (?:more|usage|help|details))|for (?:more|further) (?:information|details|help)|` +
 		`hint:|note:|\[notice\]|set the environment variable )`)
 	// advisedErrorRegexp matches an error of a tool such as pip or git, if only its advice follows:
-	// a line that starts like an instruction, any indented lines, and at most one more line.
+	// a line that starts like an instruction, any indented lines, and the end of its sentence.
 	advisedErrorRegexp = regexp.MustCompile(`(?m)^((?:ERROR|error|fatal): .*)\n+` +
-		`(?:Please|Check|Consider|Use|To|×) .*` + `(?:\n(?:[ \t│╰].*)?)*` + `(?:\n.*)?\z`)
+		`(?:Please|Check|Consider|Use|To|×) .*` + `(?:\n(?:[ \t│╰].*)?)*` + `(?:\nand .*)?\z`)
 	// mpiFooterRegexp matches the lines that Open MPI prints after a help message that applies to
 	// several processes.
 	mpiFooterRegexp = regexp.MustCompile(`^\d+ total process|sent help message|_base_help_aggregate`)

@@ -80,6 +80,7 @@ func TestSummarizeToolErrors(t *testing.T) {
 
 		"the next command fails too":           {before: denied + "\nCheck the permissions.\n", want: "sh: 1: torchrun: not found"},
 		"training continues after the advice":  {before: denied + "\nCheck the permissions.\nstep 1\n", want: "step 2"},
+		"the next command is killed":           {before: denied + "\nCheck the permissions.\n", want: "Killed"},
 		"training continues after pip's error": {before: conflicts, want: "step 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
