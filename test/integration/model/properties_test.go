@@ -18,7 +18,7 @@ func TestBrokenProgramFailsDespiteSlowPods(t *testing.T) {
 		restarts   int32
 	}{
 		"an exception from the worker hook is counted at once":     {workerHook: true},
-		"any other error is counted after the limit of suspicions": {restarts: maxTolerated},
+		"any other error is counted after the limit of tolerated failures": {restarts: maxTolerated},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
