@@ -39,7 +39,8 @@ func TestRepeatedEvictions(t *testing.T) {
 		f.evict(victim, exit{code: 143})
 		evictions++
 		restarted := f.waitForFirst("a restart", func(s *trainer.TrainJobStatus) bool { return s.Restarts == evictions })
-		if ran := restarted.LastFailure.Time.Sub(running.Training.ReadyTime.Time); ran >= time.Minute {
+		// The controller measures until the TrainJob leaves Running, which can be long after the eviction.
+		if ran := restarted.LastTransitionTime.Sub(running.Training.ReadyTime.Time); ran >= time.Minute {
 			t.Logf("Attempt %d ran for %v before the test evicted it, so it is not part of the loop", attempt, ran)
 			continue
 		}
