@@ -105,6 +105,9 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 	},
 }
 
+// runtimeDataset is how the bundled torchtune runtimes select the downloaded dataset.
+const runtimeDataset = "dataset=torchtune.datasets.alpaca_dataset dataset.source=parquet dataset.data_dir=/workspace/dataset/data"
+
 // frameworkExampleChecks are the checks for the JAX, XGBoost, preflight and torchtune examples.
 var frameworkExampleChecks = map[string]func(t *testing.T, namespace string){
 	"jax.yaml": func(t *testing.T, namespace string) {
@@ -122,12 +125,12 @@ var frameworkExampleChecks = map[string]func(t *testing.T, namespace string){
 	"torch-distributed-preflight.yaml": func(t *testing.T, namespace string) { checkPreflightExample(t, namespace, "torch-preflight", 4) },
 	"torchtune-llama3.2-1b.yaml": func(t *testing.T, namespace string) {
 		checkTorchtuneExample(t, namespace, "torchtune-llama3-2-1b",
-			"tune run lora_finetune_single_device --config llama3_2/1B_qlora_single_device output_dir=")
+			"tune run lora_finetune_single_device --config llama3_2/1B_qlora_single_device "+runtimeDataset)
 	},
 	"torchtune-llama3.2-3b.yaml": func(t *testing.T, namespace string) {
 		const job = "torchtune-llama3-2-3b"
 		checkTorchtuneExample(t, namespace, job,
-			"tune run --rdzv_endpoint="+job+"-node-0-0."+job+":29500 full_finetune_distributed --config llama3_2/3B_full output_dir=")
+			"tune run --rdzv_endpoint="+job+"-node-0-0."+job+":29500 full_finetune_distributed --config llama3_2/3B_full "+runtimeDataset)
 	},
 	"torchtune-qwen2.5-1.5b.yaml": func(t *testing.T, namespace string) {
 		checkTorchtuneExample(t, namespace, "torchtune-qwen2-5-1-5b",
