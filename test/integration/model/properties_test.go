@@ -17,7 +17,7 @@ func TestBrokenProgramFailsDespiteSlowPods(t *testing.T) {
 		workerHook bool
 		restarts   int32
 	}{
-		"an exception from the worker hook is counted at once":     {workerHook: true},
+		"an exception from the worker hook is counted at once":             {workerHook: true},
 		"any other error is counted after the limit of tolerated failures": {restarts: maxTolerated},
 	}
 	for name, test := range tests {
