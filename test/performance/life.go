@@ -72,6 +72,12 @@ func (env *environment) measureLife(ctx context.Context, name string, p *process
 		return err
 	}
 
+	ctx, stopWatch := context.WithCancel(ctx)
+	defer stopWatch()
+	if err := env.watchPodStarts(ctx, namespace); err != nil {
+		return err
+	}
+
 	run := env.runTrainJobs
 	if p == nil {
 		run = env.runJobSets
@@ -110,6 +116,7 @@ func (env *environment) measureLife(ctx context.Context, name string, p *process
 	recorder := env.bench.results.recorder("life", name, n)
 	recorder.add(lifeRate, "1/s", float64(n)/elapsed.Seconds())
 	recorder.recordCPU(before, after, n)
+	env.recordReadiness(recorder, jobs)
 	if p != nil {
 		recorder.add(lifeRequests, "per TrainJob", float64(countRequests(auditLog.all, isNotWatchOrLease))/float64(n))
 		recorder.add("passed through each phase", "%", 100*float64(env.countFullLives(jobs))/float64(n))

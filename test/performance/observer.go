@@ -39,6 +39,12 @@ type observation struct {
 	finished time.Time             // Complete or Failed is True
 	state    trainer.TrainJobState // type of the terminal condition
 	reason   string                // reason of the terminal condition
+	// podsReady is when the last pod became ready. Only watchPodStarts sets it.
+	podsReady time.Time
+	// jobSetReady is when the JobSet's status first had a ready Job.
+	jobSetReady time.Time
+	// stateRunning is when status.state first was Running. A peer has no such field.
+	stateRunning time.Time
 	// jobSetCompleted is when the JobSet completed.
 	jobSetCompleted time.Time
 }
@@ -122,6 +128,7 @@ func (o *observer) onTrainJobUpdate(object any) {
 		setOnce(&n.active, s.Active > 0, now)
 		setOnce(&n.running, s.Ready > 0, now)
 	}
+	setOnce(&n.stateRunning, job.Status.State == trainer.TrainJobRunning, now)
 	for _, end := range []trainer.TrainJobState{trainer.TrainJobComplete, trainer.TrainJobFailed} {
 		c := meta.FindStatusCondition(job.Status.Conditions, string(end))
 		if c == nil || c.Status != metav1.ConditionTrue {
@@ -147,6 +154,9 @@ func (o *observer) onJobSetUpdate(object any) {
 	defer o.mu.Unlock()
 	n := o.entry(cache.MetaObjectToName(js))
 	setOnce(&n.jobSet, true, now)
+	for _, s := range js.Status.ReplicatedJobsStatus {
+		setOnce(&n.jobSetReady, s.Ready > 0, now)
+	}
 	setOnce(&n.jobSetCompleted, js.Status.TerminalState == string(jobset.JobSetCompleted), now)
 	if n.uid != "" && n.uid != js.UID {
 		o.errs = append(o.errs, fmt.Errorf("JobSet %s/%s was created twice", js.Namespace, js.Name))
@@ -215,6 +225,10 @@ func (o *observer) latestTime(jobs []*trainer.TrainJob, at func(observation) tim
 
 // Accessors for the timestamps of an observation.
 func jobSetAt(n observation) time.Time                       { return n.jobSet }
+func podsReadyAt(n observation) time.Time                    { return n.podsReady }
+func jobSetReadyAt(n observation) time.Time                  { return n.jobSetReady }
+func jobsStatusReadyAt(n observation) time.Time              { return n.running }
+func stateRunningAt(n observation) time.Time                 { return n.stateRunning }
 func finishedAt(n observation) time.Time                     { return n.finished }
 func jobSetCompletedAt(n observation) time.Time              { return n.jobSetCompleted }
 func createdAt(_ *trainer.TrainJob, n observation) time.Time { return n.created }
