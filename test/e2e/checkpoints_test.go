@@ -210,6 +210,10 @@ func forEachCheckpointExample(t *testing.T, test func(*checkpointExample)) {
 
 	for _, name := range []string{"pytorch", "sharded", "transformers", "lightning"} {
 		t.Run(name, func(t *testing.T) {
+			// One example is enough to show that a stopped pod can save, and that the next one resumes.
+			if name != "pytorch" {
+				skipIfShort(t)
+			}
 			t.Parallel()
 
 			p, claim := newWorkdirProject(t)
