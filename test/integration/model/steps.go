@@ -126,6 +126,9 @@ func (c *checker) checkNoStepIsForgotten(a *attempt) {
 	isUnrecorded := func(name string) bool { return a.includes(name) && !a.run(name).recorded }
 	hasJob := func(name string) bool { return c.server.objects[jobKey(a.history.job.Name, name)] != nil }
 
+	// A foreground deletion can remove the Job of an earlier step first.
+	jobSetIsDeleted := getLiveUID(c.getChild(jobSets, a.history.job)) != a.jobSet
+
 	// A failed JobSet deletes the Job of an evaluator that was not complete yet.
 	isEvaluated := c.hasEvidentlyFinished(a.run(evaluatorJob)) && hasJob(evaluatorJob)
 
@@ -138,7 +141,7 @@ func (c *checker) checkNoStepIsForgotten(a *attempt) {
 		switch {
 		case name == trainerJob && c.hasEvaluator && !isEvaluated:
 			c.count(limitUnfinishedEvaluator)
-		case !hasJob(name):
+		case !hasJob(name), jobSetIsDeleted:
 			c.count(limitDeletedJob)
 		case a.run(name).podWasRemoved && a.run(name).succeededAfterStop:
 			c.count(limitLateStep)
