@@ -6,6 +6,7 @@ const (
 	limitDeletedJob          = "limit: A deleted Job runs again"
 	limitLateStep            = "limit: A step finishes in an attempt that has already failed"
 	limitDeletedJobSet       = "limit: A deleted JobSet runs again"
+	limitShortSuspension     = "limit: A short suspension ends in a restart"
 	limitDeletionWaits       = "limit: A foreground deletion waits for a lost pod"
 	limitJobSetWaits         = "limit: JobSet waits for a lost pod"
 )

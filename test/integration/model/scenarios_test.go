@@ -564,3 +564,30 @@ func TestOrphanedDuringBackoff(t *testing.T) {
 		s.startTrainJob(1)
 	})
 }
+
+// Deletions alone are confirmed with a live read, which would show the suspension. Together with the
+// loss of a node, they are not.
+func TestNodeLossBeforeUnobservedSuspension(t *testing.T) {
+	runScript(t, elasticJob, restartedOnce, func(s *script) {
+		s.startTrainJob(2)
+		host, worker := s.pod(0), s.pod(1)
+		resumeTrainJobs := s.stallWatch(trainJobs)
+		resumeJobSets := s.stallWatch(jobSets)
+		resumeJobs := s.stallWatch(jobs)
+		resumePods := s.stallWatch(pods)
+
+		s.loseNode(worker)
+		s.patch(actorKueue, scriptedJob, harness.SuspendPatch)
+		s.patch(actorKueue, key{resource: jobSets, name: scriptedJob.name}, harness.SuspendPatch)
+		s.settle()
+		s.exit(host, 143)
+		resumePods()
+		s.settle()
+		s.patch(actorKueue, scriptedJob, harness.ResumePatch)
+		resumeTrainJobs()
+		s.settle()
+
+		resumeJobSets()
+		resumeJobs()
+	})
+}
