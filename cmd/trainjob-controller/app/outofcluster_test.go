@@ -33,8 +33,13 @@ func TestOutOfClusterDefaults(t *testing.T) {
 	}{
 		"a pod keeps its defaults": {
 			inPod: true,
-			args:  "--kubeconfig=file --progress-server",
+			args:  "--progress-server",
 			want:  map[string]string{"health": ":8080", "metrics": ":8443", "webhook": ":9443", "progress": ":9444"},
+		},
+		"a notebook with a kubeconfig": {
+			inPod: true,
+			args:  "--kubeconfig=file --leader-elect-resource-namespace=trainjob-system",
+			want:  map[string]string{"health": freePort, "metrics": freePort},
 		},
 		"a pod without flags serves the webhooks": {
 			inPod: true,
@@ -72,7 +77,9 @@ func TestOutOfClusterDefaults(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("KUBERNETES_SERVICE_HOST", "")
+			t.Setenv("KUBECONFIG", "file")
 			if tc.inPod {
+				t.Setenv("KUBECONFIG", "")
 				t.Setenv("KUBERNETES_SERVICE_HOST", "10.96.0.1")
 			}
 			options := NewOptions()
