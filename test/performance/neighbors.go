@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/cluster"
+	"github.com/trainjob/controller/test/util/harness"
 )
 
 // Names of the latency metrics for the noisy neighbor scenario.
@@ -59,43 +61,63 @@ func (env *environment) measureIdleLatency(ctx context.Context, recorder *record
 	return nil
 }
 
-// measureLatencyDuringBurst creates TrainJobs one at a time and measures their latency while the controller processes a
-// burst in another namespace.
+// probeInterval is the pause between the TrainJobs of other namespaces during a burst. They do not
+// wait for each other, or a controller that serves them sooner would get more work.
+const probeInterval = 250 * time.Millisecond
+
+// measureLatencyDuringBurst creates TrainJobs at a fixed rate and measures their latency while the
+// controller processes a burst in another namespace.
 func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder *recorder, n int) error {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return err
 	}
-	jobs := newTrainJobs(namespace, "burst", n)
-	start := time.Now()
-	created := make(chan error, 1)
-	go func() { created <- env.create(ctx, jobs) }()
-	var delays []time.Duration
-	for burstCreated := false; !burstCreated || env.observer.backlog() > 0; {
-		elapsed, err := env.probeLatency(ctx)
-		if err != nil {
-			return errors.Join(err, <-created)
-		}
-		delays = append(delays, elapsed)
-		if !burstCreated {
-			select {
-			case err := <-created:
-				if burstCreated = true; err != nil {
-					return err
-				}
-			default:
-			}
-		}
-	}
-	if err := env.observer.waitForAll(ctx, "JobSets of the burst", jobs, jobSetAt); err != nil {
+	auditLog, err := env.newAuditLog(ctx, command{name: recorder.subjectName}.user())
+	if err != nil {
 		return err
 	}
+
+	jobs := newTrainJobs(namespace, "burst", n)
+	start := time.Now()
+	done := make(chan error, 1)
+	go func() {
+		if err := env.create(ctx, jobs); err != nil {
+			done <- err
+			return
+		}
+		done <- env.observer.waitForAll(ctx, "JobSets of the burst", jobs, jobSetAt)
+	}()
+
+	var probes []*trainer.TrainJob
+	for len(probes) == 0 || len(done) == 0 {
+		probe, err := env.createProbe(ctx)
+		if err := errors.Join(err, sleep(ctx, probeInterval)); err != nil {
+			return errors.Join(err, <-done)
+		}
+		probes = append(probes, probe...)
+	}
+	if err := errors.Join(<-done, env.observer.waitForAll(ctx, "JobSets of the neighbors", probes, jobSetAt)); err != nil {
+		return err
+	}
+
 	duration := env.observer.latestTime(jobs, jobSetAt).Sub(start)
+	delays := env.observer.delays(probes, createdAt, jobSetAt)
 	recorder.recordDuration("burst: create to the last JobSet", duration)
-	slices.Sort(delays)
 	recorder.add("burst: TrainJobs measured in other namespaces", "", float64(len(delays)))
 	recorder.recordLatencies(latencyDuringBurst, delays)
 	recorder.add(latencyShareOfBurst, "%", 100*quantile(delays, 0.99).Seconds()/duration.Seconds())
+
+	// Events are rate limited, so they can continue long after the last JobSet.
+	if err := auditLog.waitForNoWrites(ctx); err != nil {
+		return err
+	}
+	writes := slices.DeleteFunc(auditLog.all, func(e cluster.AuditEvent) bool { return !isNonLeaseWrite(e) })
+	recorder.recordDuration("burst: create to the last write", writes[len(writes)-1].Received.Sub(start))
+	requests := harness.CountRequests(writes)
+	for _, request := range slices.Sorted(maps.Keys(requests)) {
+		recorder.add("burst: "+request, "per TrainJob", float64(requests[request])/float64(n+len(probes)))
+	}
+
 	return env.verifyChildren(ctx, namespace, jobs, !isPeer(recorder.subjectName))
 }
 
@@ -193,16 +215,23 @@ func (env *environment) waitForJobSets(ctx context.Context, namespace, what stri
 
 // probeLatency creates a TrainJob in a new namespace and returns the time until its JobSet exists.
 func (env *environment) probeLatency(ctx context.Context) (time.Duration, error) {
-	namespace, err := env.newNamespace(ctx)
+	jobs, err := env.createProbe(ctx)
 	if err != nil {
-		return 0, err
-	}
-	jobs := newTrainJobs(namespace, "new", 1)
-	if err := env.create(ctx, jobs); err != nil {
 		return 0, err
 	}
 	if err := env.observer.waitForAll(ctx, "the new TrainJob's JobSet", jobs, jobSetAt); err != nil {
 		return 0, err
 	}
 	return env.observer.delays(jobs, createdAt, jobSetAt)[0], nil
+}
+
+// createProbe creates one TrainJob in a new namespace.
+func (env *environment) createProbe(ctx context.Context) ([]*trainer.TrainJob, error) {
+	namespace, err := env.newNamespace(ctx)
+	if err != nil {
+		return nil, err
+	}
+	jobs := newTrainJobs(namespace, "new", 1)
+
+	return jobs, env.create(ctx, jobs)
 }

@@ -47,7 +47,8 @@ func (env *environment) recordReadiness(recorder *recorder, jobs []*trainer.Trai
 		from, to func(observation) time.Time
 	}{
 		{name: "ready pods to ready JobSet", from: podsReadyAt, to: jobSetReadyAt},
-		{name: "ready JobSet to ready jobsStatus", from: jobSetReadyAt, to: jobsStatusReadyAt},
+		{name: "ready pods to ready jobsStatus", from: podsReadyAt, to: jobsStatusReadyAt},
+		{name: "create to ready pods", from: func(o observation) time.Time { return o.created }, to: podsReadyAt},
 		{name: "ready pods to state Running", from: podsReadyAt, to: stateRunningAt},
 	}
 	for _, step := range steps {
