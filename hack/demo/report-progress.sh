@@ -12,7 +12,7 @@ pod=$(kubectl get pods -l "jobset.sigs.k8s.io/jobset-name=$1" -o jsonpath='{.ite
 field() { kubectl get pod "$pod" -o jsonpath="{$1}"; }
 url=$(field '.spec.containers[0].env[?(@.name=="KUBEFLOW_TRAINER_SERVER_URL")].value')
 if [[ -z $url ]]; then
-  echo "Pod $pod has no progress server URL. Use make run FLAGS='--webhook --progress-server', and create a new TrainJob." >&2
+  echo "Pod $pod has no progress server URL. Use make local-run FLAGS='--webhook --progress-server', and create a new TrainJob." >&2
   exit 1
 fi
 token=$(kubectl create token "$(field .spec.serviceAccountName)" --bound-object-kind Pod --bound-object-name "$pod" \
