@@ -1,6 +1,7 @@
 package model
 
-// The checker accepts these outcomes, and counts them. Each is a heading under "Limitations" in docs/reference/recovery.md.
+// The checker accepts these outcomes, and counts them. Each is a heading in
+// docs/reference/recovery-limitations.md.
 const (
 	limitUnfinishedEvaluator = "limit: Training runs again until its evaluator has finished"
 	limitDeletedJob          = "limit: A deleted Job runs again"
