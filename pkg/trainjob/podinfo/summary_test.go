@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -34,4 +36,21 @@ func TestSummarizeCounts(t *testing.T) {
 	want.Ready, want.Succeeded, want.Start = map[string]int32{}, map[string]int32{}, time.Time{}
 	got, _ = Summarize(job, nil, children, builders.Epoch)
 	expectEqual(t, "summary without a JobSet", want, got)
+}
+
+func TestCountPodsOfRecreatedJob(t *testing.T) {
+	js := builders.JobSet(builders.TrainJob("a"))
+	recreated := metav1.NewTime(builders.Time(60))
+	children := Children{
+		Jobs: []*Job{FromJob(builders.Job(js, "node", func(job *batchv1.Job) { job.CreationTimestamp = recreated }))},
+		Pods: []*Pod{
+			FromPod(builders.Pod(js, "old and ready")),
+			FromPod(builders.Pod(js, "old and succeeded", builders.Phase(corev1.PodSucceeded))),
+			FromPod(builders.Pod(js, "new", func(pod *corev1.Pod) { pod.CreationTimestamp = recreated })),
+		},
+	}
+
+	got := CountPods(js, children, recreated.Time)
+	expectEqual(t, "ready pods", 1, got.Ready["node"])
+	expectEqual(t, "succeeded pods", 0, got.Succeeded["node"])
 }
