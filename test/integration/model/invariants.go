@@ -83,6 +83,8 @@ type history struct {
 	podGroupCreatedByProcess bool
 	// jobSetReasons holds the terminal reasons of the TrainJob's JobSets.
 	jobSetReasons []string
+	// succeededJobs holds the replicated jobs that any of its JobSets has counted as succeeded.
+	succeededJobs sets.Set[string]
 	// faultyPods holds the names of the TrainJob's pods that have had a fault.
 	faultyPods []string
 	// toleratedErrors counts the attempts that had an error and no real disruption, but were not counted.
@@ -219,7 +221,7 @@ func (c *checker) recordTrainJob(o *object) {
 	job := c.server.trainJob(o)
 	h := c.histories[job.UID]
 	if h == nil {
-		h = &history{snapshots: map[types.UID]string{}, attempts: map[int32]*attempt{}}
+		h = &history{snapshots: map[types.UID]string{}, attempts: map[int32]*attempt{}, succeededJobs: sets.New[string]()}
 		c.histories[job.UID] = h
 	}
 
@@ -272,6 +274,11 @@ func (c *checker) recordChild(write change) {
 func (c *checker) recordJobSetStatus(h *history, js *jobset.JobSet) {
 	if terminal := terminalCondition(js); terminal != nil {
 		h.jobSetReasons = append(h.jobSetReasons, terminal.Reason)
+	}
+	for _, counts := range js.Status.ReplicatedJobsStatus {
+		if counts.Succeeded > 0 {
+			h.succeededJobs.Insert(counts.Name)
+		}
 	}
 	if a := c.attempts[js.UID]; a.restarts != js.Status.Restarts {
 		a.onJobSetRestarted(js.Status.Restarts)
@@ -421,6 +428,7 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	c.checkRecordedOnce(before, after)
 	c.checkRecordedSteps(h, after)
 	c.checkFirstRunningTime(h, after)
+	c.checkSucceededJobs(h, after)
 
 	// The runtime's defaults are applied only once, when the first snapshot is recorded.
 	wantLimits := getEffectiveLimits(before)
@@ -447,6 +455,16 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	}
 
 	c.checkOutcome(h, after, wantLimits)
+}
+
+// checkSucceededJobs checks that status.jobsStatus is never ahead of JobSet with a success, because Kueue would release quota.
+func (c *checker) checkSucceededJobs(h *history, after *trainer.TrainJob) {
+	for _, s := range after.Status.JobsStatus {
+		isOmitted := slices.ContainsFunc(h.allAttempts, func(a *attempt) bool { return !a.includes(s.Name) })
+		if s.Succeeded > 0 && !h.succeededJobs.Has(s.Name) && !isOmitted {
+			c.addViolationf("TrainJob %s reports replicated job %s as succeeded before any JobSet has", after.Name, s.Name)
+		}
+	}
 }
 
 // checkOutcome validates a change of the terminal condition.
