@@ -17,25 +17,35 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-func TestRestConfig(t *testing.T) {
-	kubeconfig := func(host string) string {
-		path := filepath.Join(t.TempDir(), "kubeconfig")
-		content := "{current-context: c, contexts: [{name: c, context: {cluster: c}}], clusters: [{name: c, cluster: {server: " + host + "}}]}"
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
+func writeKubeconfig(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "kubeconfig")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	for name, tc := range map[string]struct{ flag, env, wantHost, wantErr string }{
+	return path
+}
+
+func TestRestConfig(t *testing.T) {
+	// The context, the cluster and its host have the same name.
+	kubeconfig := func(name string) string {
+		const content = "{current-context: X, contexts: [{name: X, context: {cluster: X}}], clusters: [{name: X, cluster: {server: X}}]}"
+		return writeKubeconfig(t, strings.ReplaceAll(content, "X", name))
+	}
+	twoFiles := kubeconfig("first") + string(filepath.ListSeparator) + kubeconfig("second")
+	for name, tc := range map[string]struct{ flag, env, context, wantHost, wantErr string }{
 		"environment variable":  {env: kubeconfig("from-env"), wantHost: "from-env"},
 		"flag takes precedence": {flag: kubeconfig("from-flag"), env: kubeconfig("from-env"), wantHost: "from-flag"},
 		"missing file":          {flag: "/does/not/exist", env: kubeconfig("from-env"), wantErr: "/does/not/exist"},
 		"outside a cluster":     {wantErr: "use --kubeconfig or $KUBECONFIG"},
+		"two files":             {env: twoFiles, wantHost: "first"},
+		"another context":       {env: twoFiles, context: "second", wantHost: "second"},
+		"unknown context":       {env: twoFiles, context: "third", wantErr: `"third" does not exist`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("KUBECONFIG", tc.env)
 			t.Setenv("KUBERNETES_SERVICE_HOST", "")
-			config, err := restConfig(&Options{Kubeconfig: tc.flag})
+			config, err := restConfig(&Options{Kubeconfig: tc.flag, Context: tc.context})
 			if tc.wantErr != "" {
 				if err == nil || !strings.Contains(err.Error(), tc.wantErr) {
 					t.Errorf("got error %v, want one containing %q", err, tc.wantErr)
@@ -44,6 +54,34 @@ func TestRestConfig(t *testing.T) {
 				t.Errorf("restConfig() = %v, %v, want host %q", config, err, tc.wantHost)
 			}
 		})
+	}
+}
+
+func TestContextRequiresKubeconfig(t *testing.T) {
+	o := NewOptions()
+	o.Context = "a"
+
+	t.Setenv("KUBECONFIG", "")
+	if err := o.Validate(); err == nil || !strings.Contains(err.Error(), `--context "a": requires --kubeconfig`) {
+		t.Errorf("got error %v, want one that asks for a kubeconfig", err)
+	}
+	t.Setenv("KUBECONFIG", "file")
+	if err := o.Validate(); err != nil {
+		t.Errorf("got error %v with KUBECONFIG, want none", err)
+	}
+}
+
+func TestOIDCKubeconfig(t *testing.T) {
+	config, err := restConfig(&Options{Kubeconfig: writeKubeconfig(t, `
+current-context: c
+contexts: [{name: c, context: {cluster: c, user: u}}]
+clusters: [{name: c, cluster: {server: "https://api"}}]
+users: [{name: u, user: {auth-provider: {name: oidc, config: {client-id: a, idp-issuer-url: "https://issuer"}}}}]`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := newClients(config, 1, 1); err != nil {
+		t.Error(err)
 	}
 }
 

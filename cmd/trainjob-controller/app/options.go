@@ -49,6 +49,7 @@ const (
 // Options holds the values of the command-line flags. See Flags for their descriptions.
 type Options struct {
 	Kubeconfig   string
+	Context      string
 	KubeAPIQPS   float32
 	KubeAPIBurst int32
 
@@ -69,6 +70,9 @@ type Options struct {
 	Progress       ProgressOptions
 	LeaderElection leader.Config
 	Logs           *logsapi.LoggingConfiguration
+
+	// CreateLeaseNamespace creates the namespace of the Lease if it is missing. It has no flag.
+	CreateLeaseNamespace bool
 }
 
 // WebhookOptions configures the admission webhooks and their certificate.
@@ -131,6 +135,8 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs := sections.FlagSet("connection")
 	fs.StringVar(&o.Kubeconfig, "kubeconfig", o.Kubeconfig,
 		"Path to a kubeconfig file. Defaults to $KUBECONFIG, and then to the in-cluster configuration.")
+	fs.StringVar(&o.Context, "context", o.Context,
+		"Name of the kubeconfig context to use. Defaults to the current context. Requires --kubeconfig or $KUBECONFIG.")
 	fs.Float32Var(&o.KubeAPIQPS, "kube-api-qps", o.KubeAPIQPS,
 		"Maximum requests per second from all controllers to the API server. Events, leader election and the HTTP servers use separate rate limiters.")
 	fs.Int32Var(&o.KubeAPIBurst, "kube-api-burst", o.KubeAPIBurst, "Maximum burst of requests to the API server.")
@@ -213,6 +219,8 @@ func (o *Options) Validate() error {
 	}
 	isNamespace := func(s string) bool { return s == "" || len(validation.IsDNS1123Label(s)) == 0 }
 
+	check(o.Context == "" || usesKubeconfig(o), "context", o.Context,
+		"requires --kubeconfig or $KUBECONFIG, because the controller does not read ~/.kube/config")
 	check(o.KubeAPIQPS > 0 && o.KubeAPIQPS <= math.MaxFloat32, "kube-api-qps", o.KubeAPIQPS, "must be a positive number")
 	check(o.KubeAPIBurst > 0, "kube-api-burst", o.KubeAPIBurst, "must be at least 1")
 	check(o.SnapshotSyncs > 0, "concurrent-snapshot-syncs", o.SnapshotSyncs, "must be at least 1")
