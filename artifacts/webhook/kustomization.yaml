@@ -1,5 +1,5 @@
 # The admission webhooks, which reject invalid objects when they are applied. They require a running
-# controller with --webhook (the default), which injects the caBundle.
+# controller with --webhook, which injects the caBundle.
 # To use cert-manager instead, see docs/admin/webhook.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -334,3 +334,23 @@ func TestGoMemLimit(t *testing.T) {
 		}
 	}
 }
+
+// An administrator can give the pod a kubeconfig, which turns off the webhooks and binds to loopback by default.
+func TestServerFlagsAreExplicit(t *testing.T) {
+	flags := map[string]string{"health": "--bind-address", "metrics": "--metrics-bind-address", "webhook": "--webhook-bind-address"}
+	for _, path := range listOverlays(t) {
+		container := renderDeployment(t, path).Spec.Template.Spec.Containers[0]
+		want := []string{"--webhook"}
+		if filepath.Base(path) == "no-webhook" {
+			want = []string{"--webhook=false"}
+		}
+		for _, port := range container.Ports {
+			want = append(want, fmt.Sprintf("%s=:%d", flags[port.Name], port.ContainerPort))
+		}
+		for _, arg := range want {
+			if !slices.Contains(container.Args, arg) {
+				t.Errorf("%s: got the arguments %v, want %s among them", path, container.Args, arg)
+			}
+		}
+	}
+}

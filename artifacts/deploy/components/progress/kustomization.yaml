@@ -12,3 +12,6 @@ patches:
     - op: add
       path: /spec/template/spec/containers/0/args/-
       value: --progress-server
+    - op: add
+      path: /spec/template/spec/containers/0/args/-
+      value: --progress-bind-address=:9444

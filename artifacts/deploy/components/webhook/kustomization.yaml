@@ -9,6 +9,16 @@ resources:
 patches:
 - path: port.yaml
 - target:
+    kind: Deployment
+    name: trainjob-controller
+  patch: |-
+    - op: add
+      path: /spec/template/spec/containers/0/args/-
+      value: --webhook
+    - op: add
+      path: /spec/template/spec/containers/0/args/-
+      value: --webhook-bind-address=:9443
+- target:
     kind: NetworkPolicy
     name: trainjob-controller
   patch: |-
