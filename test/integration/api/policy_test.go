@@ -164,3 +164,42 @@ func TestSnapshotPolicy(t *testing.T) {
 		})
 	}
 }
+
+func TestTTLRemovalPolicy(t *testing.T) {
+	applyPolicies(t)
+	shell := env.NewShell(t)
+	const warning = "Warning: … spec.ttlSecondsAfterFinished: the TTL still applies … deleted 3600 seconds after it finishes, …"
+	apply := func(name, spec, flags string) string {
+		t.Helper()
+		manifest, err := object(t, trainJobs, baseJob, "metadata: {name: "+name+"}", "spec: "+spec).MarshalJSON()
+		harness.Must(t, err)
+		shell.Write(t, "trainjob.json", string(manifest))
+		return shell.Run(t, "kubectl apply -f trainjob.json "+flags)
+	}
+	const withTTL, withoutTTL = "{ttlSecondsAfterFinished: 3600}", "{}"
+	apply("ttl-unrecorded", withTTL, "")
+	apply("ttl-recorded", withTTL, "")
+	t.Cleanup(func() {
+		if out, err := env.TryKubectl(context.Background(), "delete", "trainjobs", "ttl-unrecorded", "ttl-recorded"); err != nil {
+			t.Errorf("failed to delete the TrainJobs: %v\n%s", err, out)
+		}
+	})
+	patch(t, trainJobs, "ttl-recorded", "status: {lifecycle: {ttlSecondsAfterFinished: 3600}}", "status")
+
+	harness.Eventually(t, harness.Timeout, func() string {
+		if out := apply("ttl-recorded", withoutTTL, "--dry-run=server"); !strings.Contains(out, "Warning") {
+			return "got no warning: " + out
+		}
+		return ""
+	})
+	expectNoWarning := func(update, out string) {
+		t.Helper()
+		if strings.Contains(out, "Warning") {
+			t.Errorf("%s: got a warning, want none:\n%s", update, out)
+		}
+	}
+	expectNoWarning("another field changes", apply("ttl-recorded", "{ttlSecondsAfterFinished: 3600, suspend: true}", ""))
+	expectNoWarning("the removal takes effect", apply("ttl-unrecorded", withoutTTL, ""))
+	harness.ExpectOutput(t, apply("ttl-recorded", withoutTTL, ""), warning+"\n…/ttl-recorded configured")
+	expectNoWarning("the field was removed earlier", apply("ttl-recorded", "{suspend: true}", ""))
+}

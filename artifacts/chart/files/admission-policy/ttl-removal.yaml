@@ -1,0 +1,37 @@
+# The CRD accepts the removal of a TTL, because Kueue drops the field, but the TTL still applies. This policy warns about
+# that. If the webhook runs, it restores the field first, and returns its own warning. See docs/tasks/deadlines.md.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: trainjob-ttl-removal
+  labels:
+    app.kubernetes.io/name: trainjob-controller
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups: ["trainer.kubeflow.org"]
+        apiVersions: ["v1alpha1"]
+        operations: ["UPDATE"]
+        resources: ["trainjobs"]
+        scope: Namespaced
+  validations:
+    # Until the controller has recorded the TTL in the status, removing the field does remove the TTL.
+    - expression: >-
+        !oldObject.?spec.ttlSecondsAfterFinished.hasValue() || object.?spec.ttlSecondsAfterFinished.hasValue() ||
+        !oldObject.?status.lifecycle.ttlSecondsAfterFinished.hasValue()
+      messageExpression: >-
+        'spec.ttlSecondsAfterFinished: the TTL still applies after you remove the field. The TrainJob and the volume claims ' +
+        'that it owns are deleted ' + string(oldObject.status.lifecycle.ttlSecondsAfterFinished) +
+        ' seconds after it finishes, so copy your results before then'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: trainjob-ttl-removal
+  labels:
+    app.kubernetes.io/name: trainjob-controller
+spec:
+  policyName: trainjob-ttl-removal
+  validationActions: ["Warn"]
