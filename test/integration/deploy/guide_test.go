@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/workerhook"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -31,6 +33,13 @@ func TestClusterQuickstart(t *testing.T) {
 	harness.Must(t, env.Cluster.StartComponent(t.Context(), cluster.ControllerManager))
 	shell.Run(t, "kubectl apply -k artifacts/runtimes")
 
+	// The guide does not delete this namespace, so it keeps the ConfigMap of the worker hook.
+	other := env.CreateNamespace(t)
+	env.Kubectl(t, "-n", other, "create", "configmap", "mine")
+	shell.Run(t, "sed 's/namespace: default/namespace: "+other+"/' artifacts/examples/torch.yaml | kubectl create -f -")
+	env.WaitForState(t, other, "torch", trainer.TrainJobComplete, "", 3*harness.Timeout)
+	env.Kubectl(t, "-n", other, "get", "configmap", workerhook.ConfigMapName())
+
 	harness.Must(t, env.ServeLogs(t.Context(), func(pod, _ string) string {
 		index, _, _ := strings.Cut(strings.TrimPrefix(pod, "train-node-0-"), "-")
 		return "rank " + index + " of 2\n"
@@ -46,6 +55,9 @@ func TestClusterQuickstart(t *testing.T) {
 
 	if left := shell.Run(t, "kubectl get -k . --ignore-not-found -o name"); left != "" {
 		t.Errorf("the uninstallation left these objects:\n%s", left)
+	}
+	if left := env.Kubectl(t, "-n", other, "get", "configmaps", "-o", "name"); strings.Contains(left, "hook") || !strings.Contains(left, "mine") {
+		t.Errorf("got these ConfigMaps after the uninstallation, want only that of the worker hook to be deleted:\n%s", left)
 	}
 }
 
