@@ -37,11 +37,12 @@ func TestVisibleHang(t *testing.T) {
 		t.Log("\n" + output)
 	}
 	status := func() string { return p.user.Start(t, "status", p.job).ExpectExit(0).Output() }
-	get := func() string { return env.Kubectl(t, "-n", p.namespace, "get", "trainjob", p.job) }
+	get := func() string { return env.Kubectl(t, "-n", p.namespace, "get", "trainjob", p.job, "-o", "wide") }
 
 	plugin.WriteFile(t, p.dir(), "fault", "hang 1")
 	time.Sleep(5 * time.Minute)
-	expectOutput(2*time.Minute, `Running +NoProgress +0 +\d`, get)
+	// RESTARTS is followed by RUNTIME, PODS, AGE and STALLED.
+	expectOutput(2*time.Minute, `Running +NoProgress +0 +\S+ +\d+ +\d+m\S* +\d+m`, get)
 	expectOutput(time.Minute, `^TrainJob .*\nHang: +`+diagnosis, status)
 	if s := p.getJob().Status; !strings.Contains(s.Message, diagnosis) || s.LastProgressTime != nil || s.TrainerStatus != nil {
 		t.Errorf("got status %+v, want the diagnosis and no progress", s)
