@@ -7,8 +7,9 @@ package v1alpha1
 // FinishedStepsApplyConfiguration represents a declarative configuration of the FinishedSteps type for use
 // with apply.
 //
-// FinishedSteps records the replicated jobs that have succeeded and that another one had to wait for: those that precede training,
-// and training itself if a job such as an upload follows it.
+// FinishedSteps is internal bookkeeping. It records the replicated jobs that have succeeded and
+// that another one had to wait for: those that precede training, and training itself if a job such
+// as an upload follows it.
 type FinishedStepsApplyConfiguration struct {
 	// replicatedJobs lists their names. Later attempts omit them. Until training has finished, they still run a job that mounts
 	// a hostPath volume or depends on a replicated job that runs again.

@@ -13,7 +13,8 @@ import (
 // TrainJobStatusApplyConfiguration represents a declarative configuration of the TrainJobStatus type for use
 // with apply.
 //
-// TrainJobStatus is the observed state of a TrainJob.
+// TrainJobStatus is the observed state of a TrainJob. Fields that are marked as internal are the
+// controller's bookkeeping, and can change in any release.
 type TrainJobStatusApplyConfiguration struct {
 	// state is a high-level summary of where the TrainJob is in its lifecycle.
 	State *trainerv1alpha1.TrainJobState `json:"state,omitempty"`
@@ -33,12 +34,14 @@ type TrainJobStatusApplyConfiguration struct {
 	JobsStatus []JobStatusApplyConfiguration `json:"jobsStatus,omitempty"`
 	// trainerStatus is the progress reported by the training code. It is not modified during reconciliation.
 	TrainerStatus *TrainerStatusApplyConfiguration `json:"trainerStatus,omitempty"`
-	// lastProgressTime is when the progress server last received a report, according to the server's clock.
+	// lastProgressTime is internal. It is when the progress server last received a report,
+	// according to the server's clock.
 	LastProgressTime *v1.Time `json:"lastProgressTime,omitempty"`
-	// initializing is true while the TrainJob is Running only because a Job that precedes training, such as an initializer,
-	// is ready.
+	// initializing is internal. It is true while the TrainJob is Running only because a Job that
+	// precedes training, such as an initializer, is ready.
 	Initializing *bool `json:"initializing,omitempty"`
-	// finishedSteps lists the replicated jobs that a restart does not repeat. It is set only for a TrainJob with a backoffLimit.
+	// finishedSteps is internal. It lists the replicated jobs that a restart does not repeat, and
+	// is set only for a TrainJob with a backoffLimit.
 	FinishedSteps *FinishedStepsApplyConfiguration `json:"finishedSteps,omitempty"`
 	// training describes the training pods of the current attempt. It is set when they first become ready, and cleared
 	// when they finish, are restarted or are suspended.
@@ -62,7 +65,8 @@ type TrainJobStatusApplyConfiguration struct {
 	// startTime is when the controller first observed that the JobSet was not suspended. With an external runtime, it
 	// is when the TrainJob was first delegated to the runtime's controller.
 	StartTime *v1.Time `json:"startTime,omitempty"`
-	// firstRunningTime is when the controller first observed the TrainJob in the Running state, other than initializing.
+	// firstRunningTime is internal. It is when the controller first observed the TrainJob in the
+	// Running state, other than initializing.
 	FirstRunningTime *v1.Time `json:"firstRunningTime,omitempty"`
 	// resumeTime is when the controller last observed that the TrainJob was resumed.
 	// It is unset if the TrainJob has never been resumed.
