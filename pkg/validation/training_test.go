@@ -39,6 +39,17 @@ func withDefaultDeadline(spec *trainer.TrainingRuntimeSpec) {
 	spec.RunPolicy = &trainer.RunPolicy{ActiveDeadlineSeconds: new(int64(600))}
 }
 
+func withJobDeadline(spec *trainer.TrainingRuntimeSpec) {
+	getReplicatedJob(spec, "node").Template.Spec.ActiveDeadlineSeconds = new(int64(5))
+}
+
+func TestJobDeadlineWarning(t *testing.T) {
+	const ignored = "activeDeadlineSeconds: ignored because a backoffLimit is set"
+	expectWarning(t, ValidateCreate(makeTrainJob(""), torch(withJobDeadline)), "")
+	expectWarning(t, ValidateCreate(makeTrainJob("spec: {backoffLimit: 0}"), torch(withJobDeadline)), ignored)
+	expectWarning(t, ValidateCreate(makeTrainJob(""), torch(withJobDeadline, withDefaultBackoffLimit)), ignored)
+}
+
 func TestTrainingWarnings(t *testing.T) {
 	const oneNode = `spec: {trainer: {numNodes: 1}}`
 	generalPurpose := torch(func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").Containers[0].Command = nil })

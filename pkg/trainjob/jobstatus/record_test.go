@@ -136,8 +136,13 @@ func TestTimeLost(t *testing.T) {
 		return func(s *trainer.TrainJobStatus) {
 			s.State = trainer.TrainJobFailed
 			s.Reason = reason
+			s.Conditions = []metav1.Condition{{Type: trainer.TrainJobFailed, Status: metav1.ConditionTrue, Reason: reason}}
 			s.CompletionTime = timeAt(110)
 		}
+	}
+	jobExpires := func(s *trainer.TrainJobStatus) {
+		fail("FailedJobs")(s)
+		s.Reason = trainer.ReasonDeadlineExceeded
 	}
 	resume := func(s *trainer.TrainJobStatus) { s.ResumeTime = timeAt(110) }
 
@@ -152,6 +157,7 @@ func TestTimeLost(t *testing.T) {
 		"a final crash":                     {[]step{running, {100, crash}, {100, pending}, {110, fail("Error")}}, [4]int64{10, 100, 0, 0}},
 		"a final crash after a long wait":   {[]step{{100, crash}, {110, fail("Error")}}, [4]int64{110, 0, 0, 0}},
 		"a deadline during a restart":       {[]step{running, {100, crash}, {100, pending}, {110, fail("DeadlineExceeded")}}, [4]int64{10, 90, 0, 10}},
+		"the deadline of a Job":             {[]step{running, {100, crash}, {100, pending}, {110, jobExpires}}, [4]int64{10, 100, 0, 0}},
 		"a hang":                            {[]step{running, {100, hangSince(40)}, {100, pending}}, [4]int64{10, 30, 60, 20}},
 		"a hang that two pods report":       {[]step{running, {100, pending}, {102, hangSince(40)}, {103, hangSince(41)}}, [4]int64{10, 30, 60, 20}},
 		"a hang during a stall":             {[]step{running, {75, stall}, {100, hangSince(40)}}, [4]int64{10, 30, 80, 0}},

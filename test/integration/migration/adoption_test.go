@@ -256,6 +256,29 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 	f.expectSuccessfulAdoption(t)
 }
 
+// Kubeflow Trainer copies the deadline of a Job template to the JobSet, where it is immutable.
+func TestAdoptJobDeadline(t *testing.T) {
+	t.Parallel()
+	labelNodes(t)
+	f := newFixture(t)
+	createLegacyJob(t, f.namespace, trainerv23.RunningJobName, trainerv23.Options{MutateFunc: func(object *unstructured.Unstructured) {
+		if object.GetKind() == "JobSet" {
+			rjobs, _, _ := unstructured.NestedFieldNoCopy(object.Object, "spec", "replicatedJobs")
+			rjob := rjobs.([]any)[0].(map[string]any)
+			harness.Must(t, unstructured.SetNestedField(rjob, int64(36000), "template", "spec", "activeDeadlineSeconds"))
+		}
+	}})
+	f.env.EnsureController(t)
+	env.WaitForState(t, f.namespace, trainerv23.RunningJobName, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
+	env.PatchTrainJob(t, f.namespace, trainerv23.RunningJobName, harness.SuspendPatch)
+	waitForPods(t, f.namespace, trainerv23.RunningJobName, 0)
+	f.resumeWithNodeSelector(t, trainerv23.RunningJobName, 2)
+	got := env.GetJobSet(t, f.namespace, trainerv23.RunningJobName).Spec.ReplicatedJobs[0].Template.Spec.ActiveDeadlineSeconds
+	if ptr.Deref(got, 0) != 36000 {
+		t.Errorf("got activeDeadlineSeconds %d, want 36000", ptr.Deref(got, 0))
+	}
+}
+
 // expectVolumeSourcesExist checks that the Secrets and ConfigMaps that a pod mounts exist.
 func (f fixture) expectVolumeSourcesExist(t *testing.T, pod corev1.Pod) {
 	t.Helper()

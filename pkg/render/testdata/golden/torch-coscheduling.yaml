@@ -114,6 +114,7 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
+          activeDeadlineSeconds: 3600
           backoffLimit: 0
           completions: 8
           parallelism: 8

@@ -82,6 +82,7 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
+          activeDeadlineSeconds: 3600
           backoffLimit: 0
           completions: 2
           parallelism: 2

@@ -85,6 +85,7 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
+          activeDeadlineSeconds: 3600
           backoffLimit: 0
           completions: 2
           parallelism: 2
