@@ -36,7 +36,7 @@ const externalKindsFlag = "--external-runtime-kinds=SlurmRuntime.slurm.example.c
 	"LateRuntime.late.example.com,GoneRuntime.gone.example.com"
 
 var startSlurmController = sync.OnceValue(func() error {
-	binary, err := harness.BuildBinary(context.Background(), "./test/util/slurm", false)
+	binary, err := harness.BuildBinary(context.Background(), "./artifacts/examples/slurm", false)
 	if err != nil {
 		return err
 	}

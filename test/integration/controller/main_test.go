@@ -6,7 +6,7 @@
 // all requests or changes cluster-scoped objects is not parallel, and its controller watches every namespace (see
 // setUpClusterWide).
 //
-// In the tests of external runtimes, the controller for SlurmRuntime is test/util/slurm. The other kinds have no controller.
+// In the tests of external runtimes, the controller for SlurmRuntime is artifacts/examples/slurm. The other kinds have no controller.
 package controller
 
 import (
@@ -24,7 +24,7 @@ var env harness.Env
 func TestMain(m *testing.M) {
 	harness.SetParallelism(12)
 	options := cluster.WithoutJobSetController()
-	options.CRDDirs = []string{filepath.Join(harness.SourceDir(), "test", "util", "slurm", "crds")}
+	options.CRDDirs = []string{harness.ArtifactPath("examples", "slurm", "crds")}
 	os.Exit(harness.MainWithSetup(m, options, &env, func(ctx context.Context) error {
 		return env.Cluster.Apply(ctx, filepath.Join("testdata", "readers.yaml"))
 	}))

@@ -38,7 +38,7 @@ var (
 func TestMain(m *testing.M) {
 	options := cluster.WithoutJobSetController()
 	options.CRDDirs = []string{
-		filepath.Join(harness.SourceDir(), "test", "util", "slurm", "crds"),
+		harness.ArtifactPath("examples", "slurm", "crds"),
 		filepath.Join("..", "controller", "testdata", "coscheduling.yaml"),
 	}
 	// The API server's watch cache retains the large objects of TestWorstCases for a while after they are deleted.
