@@ -41,7 +41,7 @@ func run(ctx context.Context, kubeconfig string) error {
 	if err != nil {
 		return err
 	}
-	config.UserAgent = "slurm-controller/test"
+	config.UserAgent = "slurm-controller"
 	config.QPS, config.Burst = 50, 100
 	c := &controller{}
 	if c.dynamic, err = dynamic.NewForConfig(config); err != nil {
