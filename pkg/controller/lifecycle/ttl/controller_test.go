@@ -85,6 +85,14 @@ func TestSyncTTL(t *testing.T) {
 		f.sync(0)
 	})
 
+	runWithFixture(t, "deletes the TrainJob at the expiry, and not before", func(t *testing.T, f *fixture) {
+		f.Set(builders.TrainJob("a", builders.TTL(60), withComplete))
+		f.Step(70*time.Second - time.Nanosecond)
+		f.sync(time.Nanosecond)
+		f.Step(time.Nanosecond)
+		f.sync(0, deleteJob)
+	})
+
 	runWithFixture(t, "deletes with UID and resourceVersion preconditions", func(t *testing.T, f *fixture) {
 		f.Set(builders.TrainJob("a", builders.TTL(0), withComplete))
 		f.Step(10 * time.Second)
