@@ -8,8 +8,8 @@ updates:
   groups:
     go:
       patterns: ["*"]
-  # These libraries must have the same versions as in hack/cluster (see TestSharedDependencyVersions), so upgrade them
-  # manually with Kubernetes. Because the rules name update types, they do not suppress security updates.
+  # These libraries must have the same versions as in hack/cluster, so upgrade them manually with Kubernetes, and run
+  # make sync-deps. Because the rules name update types, they do not suppress security updates.
   ignore:
   - dependency-name: k8s.io/*
     update-types: [version-update:semver-major, version-update:semver-minor, version-update:semver-patch]
