@@ -34,12 +34,4 @@ subjects:
 - apiGroup: rbac.authorization.k8s.io
   kind: Group
   name: system:authenticated
-{{- if and .Values.sdkVersion.createNamespace (ne .Release.Namespace "kubeflow-system") }}
----
-apiVersion: v1
-kind: Namespace
-metadata:
-  name: kubeflow-system
-  {{- include "trainjob-controller.metadata" (dict "root" . "annotations" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
-{{- end }}
 {{- end }}

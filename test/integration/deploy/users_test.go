@@ -148,12 +148,12 @@ func TestComponentsRemoveRoles(t *testing.T) {
 func TestSDKVersionConfigMap(t *testing.T) {
 	installCRDsAndRoles(t)
 	u := newUser(t, "curious", "view")
-	if all := objectNames(t, writeOverlay(t, "sdk-version")); !slices.Contains(all, "ConfigMap/kubeflow-trainer-public") {
-		t.Errorf("got objects %v, want them to include the kubeflow-trainer-public ConfigMap", all)
-	}
-	for _, file := range []string{"namespace.yaml", "public.yaml"} {
-		env.Kubectl(t, "apply", "-f", harness.ArtifactPath("deploy", "components", "sdk-version", file))
-	}
+	// Uninstalling deletes all of these objects, so they must not include kubeflow-system, in which Trainer installs JobSet.
+	expectRemoved(t, "omitting sdk-version", objectNames(t, writeOverlay(t, "sdk-version")), objectNames(t, writeOverlay(t)),
+		[]string{"ConfigMap/kubeflow-trainer-public", "Role/kubeflow-trainer-public", "RoleBinding/kubeflow-trainer-public"})
+
+	env.Kubectl(t, "create", "namespace", "kubeflow-system")
+	env.Kubectl(t, "apply", "-f", harness.ArtifactPath("deploy", "components", "sdk-version", "public.yaml"))
 	harness.Eventually(t, harness.Timeout, func() string {
 		public, err := u.core.CoreV1().ConfigMaps("kubeflow-system").Get(t.Context(), "kubeflow-trainer-public", metav1.GetOptions{})
 		if err != nil {
