@@ -2,11 +2,14 @@ package jobset
 
 import (
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -103,6 +106,17 @@ func (f *fixture) podGroup() *unstructured.Unstructured {
 	return ct.Live(f.Fixture, group)
 }
 
+// podGroupUIDs returns the UIDs of the TrainJob's cached PodGroups.
+func (f *fixture) podGroupUIDs() sets.Set[types.UID] {
+	uids := sets.New[types.UID]()
+	for _, obj := range f.c.gangs.List(f.T.Context(), f.job(), nil) {
+		if obj.Kind.Kind == "PodGroup" {
+			uids.Insert(obj.UID)
+		}
+	}
+	return uids
+}
+
 // markGangUnschedulable sets the status that kube-scheduler reports for an unschedulable PodGroup.
 func markGangUnschedulable(group *unstructured.Unstructured) {
 	group.Object["status"] = map[string]any{"conditions": []any{map[string]any{
@@ -160,6 +174,92 @@ func TestSyncHandlerGang(t *testing.T) {
 		f.setupRunning(withGang(builders.TorchSpec()))
 		f.editJob(builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch), builders.MarkDeleted())
 		f.sync()
+	})
+}
+
+// sharedClaimSpec returns a runtime whose PodGroup has a resource claim.
+func sharedClaimSpec() trainer.TrainingRuntimeSpec {
+	claims := []corev1.PodResourceClaim{{Name: "slice", ResourceClaimTemplateName: new("slice")}}
+	spec := builders.TorchSpec()
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.ResourceClaims = claims
+	spec.Scheduling = &trainer.Scheduling{ReplicatedJobs: []trainer.ReplicatedJobScheduling{
+		{TargetReplicatedJobs: []string{"node"}, Job: &trainer.JobScheduling{ResourceClaims: claims}},
+	}}
+	return spec
+}
+
+func TestReleaseGangResources(t *testing.T) {
+	const deletePodGroup = "delete podgroups"
+	// settle syncs until the controller has handled a change, and checks how many PodGroups it deleted and created.
+	settle := func(f *fixture, wantDeleted, wantCreated int) {
+		f.T.Helper()
+		before := f.podGroupUIDs()
+		f.syncAndReset()
+		after := f.podGroupUIDs()
+		ct.Expect(f.T, "deleted PodGroups", wantDeleted, before.Difference(after).Len())
+		ct.Expect(f.T, "created PodGroups", wantCreated, after.Difference(before).Len())
+	}
+	// suspend suspends a TrainJob, and returns its pod, which is still terminating.
+	suspend := func(f *fixture) *corev1.Pod {
+		f.setupRunning(sharedClaimSpec())
+		pod := builders.Pod(f.jobSet(), "p0", builders.MarkTerminating(f.Clock.Now().Add(time.Minute)))
+		f.Set(pod)
+		f.editJob(builders.Suspend(true))
+		settle(f, 0, 0)
+		f.editJobSet(withSuspendedJobs)
+		settle(f, 0, 0)
+		return pod
+	}
+
+	runWithFixture(t, "frees the devices once the pods have terminated, until the TrainJob resumes", func(t *testing.T, f *fixture) {
+		f.Delete(suspend(f))
+		f.sync(getJobSet, deletePodGroup)
+		f.sync()
+
+		f.editJob(builders.Suspend(false))
+		settle(f, 0, 1)
+		ct.Expect(t, "spec.suspend of the JobSet", false, trainjob.JobSetSuspended(f.jobSet()))
+	})
+
+	runWithFixture(t, "resumes with the PodGroup that a lost pod holds", func(t *testing.T, f *fixture) {
+		suspend(f)
+		f.Step(time.Hour)
+		settle(f, 0, 0)
+
+		f.editJob(builders.Suspend(false))
+		settle(f, 0, 0)
+		ct.Expect(t, "spec.suspend of the JobSet", false, trainjob.JobSetSuspended(f.jobSet()))
+	})
+
+	runWithFixture(t, "keeps the PodGroup of a JobSet that has resumed since it was cached", func(t *testing.T, f *fixture) {
+		f.Delete(suspend(f))
+		f.SetLive(applyOptions(f.jobSet(), func(js *jobset.JobSet) {
+			js.Spec.Suspend = new(false)
+			js.Generation++
+		}))
+		f.expectStaleSync(getJobSet)
+	})
+
+	runWithFixture(t, "frees the devices of a TrainJob that is suspended between two attempts", func(t *testing.T, f *fixture) {
+		f.setupPending(sharedClaimSpec(), withBackoffLimit, withNumNodes(2))
+		f.startPods()
+		f.failJobSet(f.exited(1))
+		f.sync(confirmedWrite...)
+		f.sync(deleteJobSet)
+
+		f.editJob(builders.Suspend(true))
+		settle(f, 1, 0)
+	})
+
+	runWithFixture(t, "creates no PodGroup for a TrainJob that starts suspended", func(t *testing.T, f *fixture) {
+		f.createTrainJob(sharedClaimSpec(), builders.Suspend(true))
+		f.sync(writeStatus)
+		f.sync()
+	})
+
+	runWithFixture(t, "keeps a PodGroup without claims", func(t *testing.T, f *fixture) {
+		f.setupSuspended(withGang(builders.TorchSpec()))
+		ct.Expect(t, "PodGroups", 1, f.podGroupUIDs().Len())
 	})
 }
 

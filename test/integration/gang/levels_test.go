@@ -131,7 +131,7 @@ func TestGangWithDependsOn(t *testing.T) {
 	completeTrainJob(t, ns)
 }
 
-// The cluster has one device, so both pods can run only if they share the claim.
+// The cluster has one device, so both pods can run only if they share the claim, and only one TrainJob can run at a time.
 func TestJobResourceClaims(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(2)...)
@@ -163,6 +163,14 @@ spec: {spec: {devices: {requests: [{name: slice, exactly: {deviceClassName: NS}}
 	if err != nil || len(claims.Items) != 1 || claims.Items[0].Status.Allocation == nil {
 		t.Errorf("got claims %v and error %v, want one allocated claim", claims, err)
 	}
+
+	t.Log("A suspension frees the device for another TrainJob")
+	env.PatchTrainJob(t, ns, "a", harness.SuspendPatch)
+	other := env.NewTrainJob(t, ns, "b")
+	waitForRunningPods(t, ns, "b", 2)
+	deleteAndWait(t, other)
+	env.PatchTrainJob(t, ns, "a", harness.ResumePatch)
+	waitForRunningPods(t, ns, "a", 2)
 	completeTrainJob(t, ns)
 }
 
