@@ -114,6 +114,24 @@ func TestKueueResourceWarning(t *testing.T) {
 	}
 }
 
+// queuePatch sets the queue label on the JobSet.
+const queuePatch = `spec: {runtimePatches: [{manager: m,
+	trainingRuntimeSpec: {template: {metadata: {labels: {kueue.x-k8s.io/queue-name: q}}}}}]}`
+
+func withTemplateQueue(spec *trainer.TrainingRuntimeSpec) {
+	spec.Template.Labels = map[string]string{trainer.LabelKueueQueueName: "q"}
+}
+
+func TestJobSetQueueWarningOnUpdate(t *testing.T) {
+	const suspended = `spec: {suspend: true}`
+	review := ValidateUpdate(makeTrainJob(suspended), makeTrainJob(suspended, queuePatch), torch())
+	if len(review.Errors) > 0 || len(review.Warnings) != 1 || !strings.Contains(review.Warnings[0], "whenever Kueue suspends it") {
+		t.Errorf("got %q, want one warning about Kueue", messages(review))
+	}
+
+	expectValid(t, "queued", ValidateUpdate(makeTrainJob(suspended, queueLabel), makeTrainJob(suspended, queueLabel, queuePatch), torch()))
+}
+
 func TestKueueMergeWarning(t *testing.T) {
 	const (
 		queued = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`

@@ -42,6 +42,20 @@ func TestQuotaExhausted(t *testing.T) {
 	completeTrainJob(t, namespace, "b")
 }
 
+// Kueue manages a JobSet that has the queue label if its TrainJob has none.
+func TestQueueLabelOnlyOnJobSet(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	spec := withCPU(harness.WithHeldPods(builders.TorchSpec()), "2") // Twice the quota.
+	spec.Template.Labels = map[string]string{trainer.LabelKueueQueueName: harness.KueueQueue}
+	env.NewRuntime(t, namespace, spec)
+	createQueuedTrainJob(t, namespace, "a", func(job *trainer.TrainJob) { delete(job.Labels, trainer.LabelKueueQueueName) })
+
+	env.WaitForEvent(t, namespace, "a", "Warning/QueueLabelMisplaced")
+	env.DeleteTrainJob(t, namespace, "a")
+}
+
 func TestReadmissionAfterPreemption(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
