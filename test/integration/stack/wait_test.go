@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
@@ -31,5 +32,33 @@ func TestWaitForResult(t *testing.T) {
 				t.Errorf("got state %s after the wait, want %s", got, state)
 			}
 		})
+	}
+}
+
+// A TrainJob fails at its deadline while its pods can still be saving, so the documented command must wait for them.
+func TestWaitForPodsAfterDeadline(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
+	env.NewTrainJob(t, namespace, "a", builders.Deadline(harness.OneDay))
+	saving := env.WaitForPods(t, namespace, "a", 2)[0].Name
+	env.Kubectl(t, "-n", namespace, "patch", "pod", saving, "-p", `{"metadata":{"finalizers":["trainjob.test/saving"]}}`)
+	env.ExpireDeadline(t, namespace, "a")
+	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, harness.Timeout)
+
+	command := harness.Commands(t, "admin/cluster-failures.md", "kubectl wait")
+	wait := func(timeout string) (string, error) {
+		return env.NewShell(t).Try(t, strings.NewReplacer("kubectl", "kubectl -n "+namespace, "NAME", "a", "10m", timeout).Replace(command))
+	}
+	if out, err := wait("1s"); err == nil || !strings.Contains(out, "timed out") {
+		t.Errorf("got error %v while a pod remains, want a timeout:\n%s", err, out)
+	}
+
+	env.Kubectl(t, "-n", namespace, "patch", "pod", saving, "-p", `{"metadata":{"finalizers":null}}`)
+	// The second run finds no pods.
+	for range 2 {
+		if out, err := wait("2m"); err != nil {
+			t.Errorf("failed to wait for the pods: %v\n%s", err, out)
+		}
 	}
 }
