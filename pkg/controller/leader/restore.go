@@ -3,7 +3,6 @@ package leader
 import (
 	"context"
 	"errors"
-	"sync"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -13,15 +12,14 @@ import (
 
 // ErrRestored is returned when etcd has been restored from a backup. The process must exit, because
 // its watches would wait for resource versions that are now in the future, without any error.
-var ErrRestored = errors.New("the Lease has an older resourceVersion than before, so etcd was restored and the caches are invalid")
+var ErrRestored = errors.New("etcd was restored from a backup, so the caches are invalid: the Lease's resourceVersion has decreased")
 
 // restoreDetector is a client for one Lease that notices if its resourceVersion decreases. A standby
 // needs it most, because it has caches but does not exit during an outage.
 type restoreDetector struct {
 	coordinationclient.LeaseInterface
 	onRestore func()
-
-	mu     sync.Mutex
+	// latest is the last resourceVersion received. Leader election sends one request at a time.
 	latest string
 }
 
@@ -40,13 +38,11 @@ func (d *restoreDetector) Update(ctx context.Context, lease *coordinationv1.Leas
 	return d.check(d.LeaseInterface.Update(ctx, lease, options))
 }
 
+// check passes on the result of a request, unless its Lease is older than the previous one.
 func (d *restoreDetector) check(lease *coordinationv1.Lease, err error) (*coordinationv1.Lease, error) {
 	if err != nil {
 		return lease, err
 	}
-
-	d.mu.Lock()
-	defer d.mu.Unlock()
 
 	if order, err := resourceversion.CompareResourceVersion(lease.ResourceVersion, d.latest); err == nil && order < 0 {
 		d.onRestore()
