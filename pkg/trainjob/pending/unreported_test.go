@@ -1,0 +1,82 @@
+package pending
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+func TestUnreportedJob(t *testing.T) {
+	const now = 100
+	finishedAt := func(name string, second int, changes ...func(*podinfo.Job)) *podinfo.Job {
+		job := &podinfo.Job{
+			Identity:   podinfo.Identity{Name: name},
+			Member:     podinfo.Member{ReplicatedJob: "node", Attempt: 1},
+			Finished:   true,
+			FinishedAt: builders.Time(second),
+		}
+		for _, change := range changes {
+			change(job)
+		}
+		return job
+	}
+	failed := func(job *podinfo.Job) { job.Failed = true }
+	ready := builders.Jobs(builders.ReadyStatus("node"))
+
+	for name, tc := range map[string]struct {
+		jobSet    builders.JobSetOption
+		jobs      []*podinfo.Job
+		want      string
+		wantDelay time.Duration
+	}{
+		"a recent failure": {
+			jobSet: ready, jobs: []*podinfo.Job{finishedAt("x", 71, failed)}, wantDelay: time.Second,
+		},
+		"a failure after 30 seconds": {
+			jobSet: ready, jobs: []*podinfo.Job{finishedAt("x", 70, failed)},
+			want: `Job "x" has failed, but JobSet has not reported the failure`,
+		},
+		"a completion": {
+			jobSet: ready, jobs: []*podinfo.Job{finishedAt("x", 70)},
+			want: `Job "x" has completed, but JobSet has not reported the completion`,
+		},
+		"a failed Job whose pods are still stopping": {
+			jobSet: ready, jobs: []*podinfo.Job{{Member: podinfo.Member{ReplicatedJob: "node", Attempt: 1}, Failed: true}},
+		},
+		"a reported completion": {
+			jobSet: builders.Jobs(builders.SucceededStatus("node")), jobs: []*podinfo.Job{finishedAt("x", 0)},
+		},
+		"a reported completion and a recent one": {
+			jobSet: builders.Jobs(builders.SucceededStatus("node")), jobs: []*podinfo.Job{finishedAt("x", 90), finishedAt("y", 0)},
+			wantDelay: 20 * time.Second,
+		},
+		"a Job that JobSet has deleted": {
+			jobSet: ready,
+			jobs:   []*podinfo.Job{finishedAt("x", 0, failed, func(job *podinfo.Job) { job.DeletionTimestamp = new(metav1.NewTime(builders.Epoch)) })},
+		},
+		"a Job from before a restart by JobSet": {
+			jobSet: func(js *jobset.JobSet) { js.Status.Restarts = 1 }, jobs: []*podinfo.Job{finishedAt("x", 0, failed)},
+		},
+		"a JobSet that has failed": {
+			jobSet: builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""), jobs: []*podinfo.Job{finishedAt("x", 0, failed)},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			blocker, delay := UnreportedJob(builders.JobSet(builders.TrainJob("a"), tc.jobSet), tc.jobs, builders.Time(now))
+
+			var got string
+			if blocker != nil {
+				got, _, _ = strings.Cut(blocker.Message, ".")
+			}
+			if got != tc.want || delay != tc.wantDelay {
+				t.Errorf("Got %q and delay %v, want %q and %v", got, delay, tc.want, tc.wantDelay)
+			}
+		})
+	}
+}
