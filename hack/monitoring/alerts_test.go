@@ -111,10 +111,13 @@ var alertCases = map[string]struct {
 	"TrainJobAPIWritesRejected": {
 		notFiring: `Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="409"} 0+10x60
 			Capi_writes_total{J,verb="create",resource="jobsets",code="403"} 0+10x60
+			Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="422"} 1x60
 			Capi_writes_total{J,verb="create",resource="secrets",code="403"} 0+10x60
 			Capi_writes_total{J,verb="create",resource="secrets",code="409"} 0+10x60`,
 		firing: `Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="403"} 0+10x60`,
 		extraFiring: map[string]string{
+			`Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="422"} _x50 1x10`: "API writes are rejected for " +
+				"trainjobs/status with 422",
 			`Capi_writes_total{J,verb="update",resource="secrets",code="403"} 0+10x60`: "API writes are rejected for secrets with 403",
 			`Capi_writes_total{J,verb="patch",resource="mutatingwebhookconfigurations",code="403"} 0+10x60`: "API writes are rejected for " +
 				"mutatingwebhookconfigurations with 403",

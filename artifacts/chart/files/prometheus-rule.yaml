@@ -145,11 +145,14 @@ spec:
         description: '{{ $value | humanizePercentage }} of write requests fail with a server error, are throttled, or get no response.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobapiwriteerrors
     # Secret creation is excluded: the controller also creates Secrets in users' namespaces, where a
-    # quota or a terminating namespace can reject them.
+    # quota or a terminating namespace can reject them. A wrong CRD can cause a single rejection,
+    # which increase() misses because the series appears with it.
     - alert: TrainJobAPIWritesRejected
       expr: |-
         sum by (resource, code) (
-          increase(trainjob_controller_api_writes_total{job="trainjob-controller",resource=~"trainjobs|trainjobs/status|leases|(mutating|validating)webhookconfigurations",code=~"400|401|403|422"}[15m])
+          (trainjob_controller_api_writes_total{job="trainjob-controller",resource="trainjobs/status",code="422"}
+            unless trainjob_controller_api_writes_total{job="trainjob-controller"} offset 15m)
+            or increase(trainjob_controller_api_writes_total{job="trainjob-controller",resource=~"trainjobs|trainjobs/status|leases|(mutating|validating)webhookconfigurations",code=~"400|401|403|422"}[15m])
             or increase(trainjob_controller_api_writes_total{job="trainjob-controller",resource="secrets",verb!="create",code=~"400|401|403|422"}[15m])
         ) > 0
       for: 5m
