@@ -13,7 +13,7 @@ import (
 // These API errors can be injected with Fixture.Fail.
 var (
 	ErrUnavailable          = apierrors.NewServiceUnavailable("etcd is unavailable")
-	ErrQuota                = apierrors.NewForbidden(schema.GroupResource{Resource: "objects"}, "a", errors.New("exceeded quota"))
+	ErrQuota                = apierrors.NewForbidden(schema.GroupResource{Resource: "objects"}, "a", errors.New("exceeded quota: team"))
 	ErrNotServed            = apierrors.NewGenericServerResponse(http.StatusNotFound, "GET", schema.GroupResource{}, "", "", 0, true)
 	ErrNamespaceTerminating = &apierrors.StatusError{ErrStatus: metav1.Status{
 		Code:    http.StatusForbidden,
