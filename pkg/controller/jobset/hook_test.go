@@ -49,6 +49,16 @@ func TestWorkerHookConfigMap(t *testing.T) {
 		ct.Expect(t, "volumes", 1, len(volumes(f)))
 	})
 
+	runWithFixture(t, "is omitted if the quota is full", func(t *testing.T, f *fixture) {
+		f.createTrainJob(spec)
+		f.Fail(create, ct.ErrQuota)
+		f.sync(create, createJobSet, writeStatus)
+		f.sync()
+
+		ct.Expect(t, "volumes", nil, volumes(f))
+		f.ExpectEvents("Warning QuotaExceeded This attempt runs without the worker hook", "Normal JobSetCreated")
+	})
+
 	runWithFixture(t, "gets its label back", func(t *testing.T, f *fixture) {
 		f.setupRunning(spec)
 		f.Set(applyOptions(f.configMap(name), func(cm *corev1.ConfigMap) { cm.Labels = nil }))

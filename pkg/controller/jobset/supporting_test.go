@@ -1,11 +1,13 @@
 package jobset
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
@@ -271,7 +273,7 @@ func TestSyncHandlerProgress(t *testing.T) {
 	runWithFixture(t, "creates the CA bundle before the JobSet and updates it on rotation", func(t *testing.T, f *fixture) {
 		f.c.progress = server("first")
 		f.createTrainJob(builders.TorchSpec())
-		f.Fail("create configmaps", ct.ErrQuota)
+		f.Fail("create configmaps", apierrors.NewForbidden(corev1.Resource("configmaps"), "a", errors.New("denied by a policy")))
 		f.expectSyncError("create configmaps", writeStatus)
 		f.Fail("create configmaps", nil)
 		f.sync("create configmaps", createJobSet, writeStatus)
@@ -285,9 +287,49 @@ func TestSyncHandlerProgress(t *testing.T) {
 		f.sync()
 	})
 
+	runWithFixture(t, "starts without the CA bundle if the quota is full", func(t *testing.T, f *fixture) {
+		f.c.progress = server("first")
+		f.createTrainJob(builders.TorchSpec())
+		f.Fail("create configmaps", ct.ErrQuota)
+		f.sync("create configmaps", createJobSet, writeStatus)
+		f.ExpectEvents("Warning QuotaExceeded The pods cannot report progress", "Normal JobSetCreated")
+
+		f.Fail("create configmaps", nil)
+		f.sync("create configmaps")
+	})
+
 	runWithFixture(t, "skips the CA bundle for a JobSet without progress reporting", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		f.c.progress = server("first")
 		f.sync()
+	})
+}
+
+func TestFullSecretQuota(t *testing.T) {
+	const createSecret = "create secrets"
+
+	runWithFixture(t, "blocks the first start", func(t *testing.T, f *fixture) {
+		f.createTrainJob(builders.MPISpec())
+		f.Fail(createSecret, ct.ErrQuota)
+		f.expectSyncError("create configmaps", createSecret, writeStatus)
+		f.expectState("Pending/CreationFailed", "exceeded quota")
+	})
+
+	runWithFixture(t, "does not block a TrainJob whose own Secret has filled it", func(t *testing.T, f *fixture) {
+		f.createTrainJob(builders.MPISpec())
+		f.Fail(createJobSet, ct.ErrQuota)
+		f.expectSyncError("create configmaps", createSecret, createJobSet, writeStatus)
+
+		f.Fail(createJobSet, nil)
+		f.Fail(createSecret, ct.ErrQuota)
+		f.sync(createSecret, createJobSet, writeStatus)
+	})
+
+	runWithFixture(t, "does not block a TrainJob that has started", func(t *testing.T, f *fixture) {
+		f.setupRunning(builders.MPISpec())
+		f.Delete(f.jobSet())
+		f.restart()
+		f.Fail(createSecret, ct.ErrQuota)
+		f.sync(getJob, createSecret, createJobSet, writeStatus)
 	})
 }
