@@ -24,6 +24,7 @@ var env harness.Env
 const waitTimeout = 3 * time.Minute
 
 func TestMain(m *testing.M) {
+	harness.SetParallelism(32) // The rows of TestTroubledCluster mostly wait.
 	options := cluster.WithoutJobSetController()
 	options.CRDDirs = []string{filepath.Join("..", "controller", "testdata", "coscheduling.yaml")}
 	os.Exit(harness.MainScoped(m, options, &env))
