@@ -34,10 +34,10 @@ const (
 )
 
 // whenToWrite decides whether to write a status now. With writeLater, it returns the delay, or zero
-// if a watch event enqueues the TrainJob.
-func whenToWrite(o *observation, next *trainer.TrainJobStatus) (writeTiming, time.Duration) {
-	if wait := o.state.podCacheDeadline.Sub(o.now); wait > 0 {
-		return writeLater, wait
+// if a watch event enqueues the TrainJob. podCacheWait is the result of trackPodCache.
+func whenToWrite(o *observation, next *trainer.TrainJobStatus, podCacheWait time.Duration) (writeTiming, time.Duration) {
+	if podCacheWait > 0 {
+		return writeLater, podCacheWait
 	}
 	if equality.Semantic.DeepEqual(&o.job.Status, next) {
 		return writeNothing, 0
@@ -52,18 +52,19 @@ func whenToWrite(o *observation, next *trainer.TrainJobStatus) (writeTiming, tim
 	return writeNow, 0
 }
 
-// trackPodCache sets podCacheDeadline when the pod cache becomes stale, and clears it when the
-// cache has caught up.
-func (c *Controller) trackPodCache(o *observation, isStale bool) {
-	if wasStale := !o.state.podCacheDeadline.IsZero(); isStale == wasStale {
-		return
+// trackPodCache records when the pod cache becomes stale, and when it has caught up. It returns how
+// much longer a status write waits for that cache, or zero.
+func (c *Controller) trackPodCache(o *observation, isStale bool) time.Duration {
+	deadline := o.state.podCacheDeadline
+	if wasStale := !deadline.IsZero(); isStale != wasStale {
+		deadline = time.Time{}
+		if isStale {
+			deadline = o.now.Add(podWatchTimeout)
+		}
+		c.state.Update(o.job, func(s *jobState) { s.podCacheDeadline = deadline })
 	}
 
-	o.state.podCacheDeadline = time.Time{}
-	if isStale {
-		o.state.podCacheDeadline = o.now.Add(podWatchTimeout)
-	}
-	c.state.Update(o.job, func(s *jobState) { s.podCacheDeadline = o.state.podCacheDeadline })
+	return max(deadline.Sub(o.now), 0)
 }
 
 // writeInterval returns the minimum time between the last status write and this one.
