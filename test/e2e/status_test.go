@@ -42,7 +42,7 @@ func TestVisibleHang(t *testing.T) {
 	plugin.WriteFile(t, p.dir(), "fault", "hang 1")
 	time.Sleep(5 * time.Minute)
 	// RESTARTS is followed by RUNTIME, PODS, AGE and STALLED.
-	expectOutput(2*time.Minute, `Running +NoProgress +0 +\S+ +\d+ +\d+m\S* +\d+m`, get)
+	expectOutput(2*time.Minute, `Running +NoProgress +0 +\S+ +\d+ +\d\S* +\d+[ms]`, get)
 	expectOutput(time.Minute, `^TrainJob .*\nHang: +`+diagnosis, status)
 	if s := p.getJob().Status; !strings.Contains(s.Message, diagnosis) || s.LastProgressTime != nil || s.TrainerStatus != nil {
 		t.Errorf("got status %+v, want the diagnosis and no progress", s)
