@@ -25,7 +25,7 @@ var (
 		"hack/cluster/kwok",
 		"hack/tools",
 	}
-	// importingModules import the root module, so tidying gives them its versions.
+	// importingModules import the root module, so tidying raises their versions to its own.
 	importingModules = []string{"test/integration/browser"}
 	// independentLibraries can have different versions, because client-go does not import them.
 	independentLibraries = []string{

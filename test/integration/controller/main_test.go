@@ -6,7 +6,8 @@
 // all requests or changes cluster-scoped objects is not parallel, and its controller watches every namespace (see
 // setUpClusterWide).
 //
-// In the tests of external runtimes, the controller for SlurmRuntime is artifacts/examples/slurm. The other kinds have no controller.
+// In the tests of external runtimes, the controller for SlurmRuntime is artifacts/examples/slurm.
+// The other kinds have no controller.
 package controller
 
 import (
