@@ -47,6 +47,12 @@ func (b *bench) runLifeScenario(ctx context.Context) error {
 		})
 	b.recordRatio("life", b.options.life, "relative to limit", lifeRate)
 
+	previous, hasPrevious := b.results.find("life", previousName, b.options.life, lifeRequests)
+	current, hasCurrent := b.results.find("life", currentName, b.options.life, lifeRequests)
+	if hasPrevious && hasCurrent {
+		b.results.recorder("life", currentName, b.options.life).add("requests fewer than before", "per TrainJob", previous-current)
+	}
+
 	return err
 }
 
@@ -119,7 +125,6 @@ func (env *environment) measureLife(ctx context.Context, name string, p *process
 	env.recordReadiness(recorder, jobs)
 	if p != nil {
 		recorder.add(lifeRequests, "per TrainJob", float64(countRequests(auditLog.all, isNotWatchOrLease))/float64(n))
-		recorder.add("passed through each phase", "%", 100*float64(env.countFullLives(jobs))/float64(n))
 	}
 	requests := harness.CountRequests(auditLog.all)
 	for _, request := range slices.Sorted(maps.Keys(requests)) {
@@ -127,17 +132,6 @@ func (env *environment) measureLife(ctx context.Context, name string, p *process
 	}
 
 	return env.observer.violations()
-}
-
-// countFullLives returns how many TrainJobs had a status with pending pods, and then one with ready pods.
-func (env *environment) countFullLives(jobs []*trainer.TrainJob) (n int) {
-	for _, job := range jobs {
-		if observed := env.observer.get(job); !observed.active.IsZero() && observed.running.After(observed.active) {
-			n++
-		}
-	}
-
-	return n
 }
 
 // runTrainJobs creates TrainJobs for a runtime, and returns the time until all are Complete.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,7 +14,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/cluster"
-	"github.com/trainjob/controller/test/util/harness"
 )
 
 // Names of the latency metrics for the noisy neighbor scenario.
@@ -61,64 +60,79 @@ func (env *environment) measureIdleLatency(ctx context.Context, recorder *record
 	return nil
 }
 
-// probeInterval is the pause between the TrainJobs of other namespaces during a burst. They do not
-// wait for each other, or a controller that serves them sooner would get more work.
-const probeInterval = 250 * time.Millisecond
+const (
+	// neighborInterval is the time between the TrainJobs of other namespaces during a burst. They do
+	// not wait for each other, or a controller that serves them sooner would get more work.
+	neighborInterval = 250 * time.Millisecond
+	// neighborNamespaces is the number of namespaces that take turns to submit them.
+	neighborNamespaces = 20
+)
 
 // measureLatencyDuringBurst creates TrainJobs at a fixed rate and measures their latency while the
 // controller processes a burst in another namespace.
-func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder *recorder, n int) error {
-	namespace, err := env.newNamespace(ctx)
-	if err != nil {
-		return err
-	}
-	auditLog, err := env.newAuditLog(ctx, command{name: recorder.subjectName}.user())
-	if err != nil {
-		return err
+func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder *recorder, n int) (err error) {
+	namespaces := make([]string, 1+neighborNamespaces)
+	for i := range namespaces {
+		if namespaces[i], err = env.newNamespace(ctx); err != nil {
+			return err
+		}
 	}
 
-	jobs := newTrainJobs(namespace, "burst", n)
+	jobs := newTrainJobs(namespaces[0], "burst", n)
 	start := time.Now()
-	done := make(chan error, 1)
+	var burstErr error
+	burstDone := make(chan struct{})
 	go func() {
-		if err := env.create(ctx, jobs); err != nil {
-			done <- err
-			return
+		defer close(burstDone)
+		if burstErr = env.create(ctx, jobs); burstErr == nil {
+			burstErr = env.observer.waitForAll(ctx, "JobSets of the burst", jobs, jobSetAt)
 		}
-		done <- env.observer.waitForAll(ctx, "JobSets of the burst", jobs, jobSetAt)
 	}()
 
-	var probes []*trainer.TrainJob
-	for len(probes) == 0 || len(done) == 0 {
-		probe, err := env.createProbe(ctx)
-		if err := errors.Join(err, sleep(ctx, probeInterval)); err != nil {
-			return errors.Join(err, <-done)
-		}
-		probes = append(probes, probe...)
+	neighbors, err := env.createNeighbors(ctx, namespaces[1:], burstDone)
+	if err := errors.Join(err, burstErr); err != nil {
+		return err
 	}
-	if err := errors.Join(<-done, env.observer.waitForAll(ctx, "JobSets of the neighbors", probes, jobSetAt)); err != nil {
+	if err := env.observer.waitForAll(ctx, "JobSets of the neighbors", neighbors, jobSetAt); err != nil {
 		return err
 	}
 
 	duration := env.observer.latestTime(jobs, jobSetAt).Sub(start)
-	delays := env.observer.delays(probes, createdAt, jobSetAt)
+	delays := env.observer.delays(neighbors, createdAt, jobSetAt)
 	recorder.recordDuration("burst: create to the last JobSet", duration)
 	recorder.add("burst: TrainJobs measured in other namespaces", "", float64(len(delays)))
 	recorder.recordLatencies(latencyDuringBurst, delays)
 	recorder.add(latencyShareOfBurst, "%", 100*quantile(delays, 0.99).Seconds()/duration.Seconds())
 
-	// Events are rate limited, so they can continue long after the last JobSet.
-	if err := auditLog.waitForNoWrites(ctx); err != nil {
-		return err
-	}
-	writes := slices.DeleteFunc(auditLog.all, func(e cluster.AuditEvent) bool { return !isNonLeaseWrite(e) })
-	recorder.recordDuration("burst: create to the last write", writes[len(writes)-1].Received.Sub(start))
-	requests := harness.CountRequests(writes)
-	for _, request := range slices.Sorted(maps.Keys(requests)) {
-		recorder.add("burst: "+request, "per TrainJob", float64(requests[request])/float64(n+len(probes)))
-	}
+	return env.verifyChildren(ctx, namespaces[0], jobs, !isPeer(recorder.subjectName))
+}
 
-	return env.verifyChildren(ctx, namespace, jobs, !isPeer(recorder.subjectName))
+// createNeighbors creates a TrainJob every neighborInterval, however long each request takes, until
+// stop is closed. It returns at least one.
+func (env *environment) createNeighbors(ctx context.Context, namespaces []string, stop <-chan struct{}) ([]*trainer.TrainJob, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	ticker := time.NewTicker(neighborInterval)
+	defer ticker.Stop()
+
+	var jobs []*trainer.TrainJob
+	var requests sync.WaitGroup
+	for i := 0; ; i++ {
+		job := newTrainJob(namespaces[i%len(namespaces)], "neighbor", i)
+		jobs = append(jobs, job)
+		requests.Go(func() {
+			if err := env.createTrainJob(ctx, job); err != nil {
+				cancel(err)
+			}
+		})
+
+		select {
+		case <-ticker.C:
+		case <-stop:
+			requests.Wait()
+			return jobs, context.Cause(ctx)
+		}
+	}
 }
 
 const largeTolerationCount = 6000
@@ -215,23 +229,16 @@ func (env *environment) waitForJobSets(ctx context.Context, namespace, what stri
 
 // probeLatency creates a TrainJob in a new namespace and returns the time until its JobSet exists.
 func (env *environment) probeLatency(ctx context.Context) (time.Duration, error) {
-	jobs, err := env.createProbe(ctx)
+	namespace, err := env.newNamespace(ctx)
 	if err != nil {
+		return 0, err
+	}
+	jobs := newTrainJobs(namespace, "new", 1)
+	if err := env.create(ctx, jobs); err != nil {
 		return 0, err
 	}
 	if err := env.observer.waitForAll(ctx, "the new TrainJob's JobSet", jobs, jobSetAt); err != nil {
 		return 0, err
 	}
 	return env.observer.delays(jobs, createdAt, jobSetAt)[0], nil
-}
-
-// createProbe creates one TrainJob in a new namespace.
-func (env *environment) createProbe(ctx context.Context) ([]*trainer.TrainJob, error) {
-	namespace, err := env.newNamespace(ctx)
-	if err != nil {
-		return nil, err
-	}
-	jobs := newTrainJobs(namespace, "new", 1)
-
-	return jobs, env.create(ctx, jobs)
 }

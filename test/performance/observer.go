@@ -164,18 +164,6 @@ func (o *observer) onJobSetUpdate(object any) {
 	n.uid = js.UID
 }
 
-// backlog returns the number of TrainJobs that have no JobSet yet.
-func (o *observer) backlog() (n int) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, observation := range o.observations {
-		if !observation.created.IsZero() && observation.jobSet.IsZero() {
-			n++
-		}
-	}
-	return n
-}
-
 // violations returns the invariant violations observed so far.
 func (o *observer) violations() error {
 	o.mu.Lock()
@@ -225,6 +213,7 @@ func (o *observer) latestTime(jobs []*trainer.TrainJob, at func(observation) tim
 
 // Accessors for the timestamps of an observation.
 func jobSetAt(n observation) time.Time                       { return n.jobSet }
+func submittedAt(n observation) time.Time                    { return n.created }
 func podsReadyAt(n observation) time.Time                    { return n.podsReady }
 func jobSetReadyAt(n observation) time.Time                  { return n.jobSetReady }
 func jobsStatusReadyAt(n observation) time.Time              { return n.running }

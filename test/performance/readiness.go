@@ -39,29 +39,33 @@ func (o *observer) onPodStart(pod *corev1.Pod) {
 	o.entry(cache.NewObjectName(pod.Namespace, pod.Labels[jobset.JobSetNameKey])).podsReady = time.Now()
 }
 
-// recordReadiness records how long it takes each status to show that the pods are ready. A
-// controller that falls behind can skip that status, so it also records how often each was seen.
+// runningDelayShare compares the medians of the time from ready pods until the state and the JobSet show them.
+const runningDelayShare = "ready pods to state Running p50, as a share of JobSet's"
+
+// recordReadiness records how long it takes until the pods are ready, and then until each status shows that.
 func (env *environment) recordReadiness(recorder *recorder, jobs []*trainer.TrainJob) {
-	steps := []struct {
-		name     string
-		from, to func(observation) time.Time
-	}{
-		{name: "ready pods to ready JobSet", from: podsReadyAt, to: jobSetReadyAt},
-		{name: "ready pods to ready jobsStatus", from: podsReadyAt, to: jobsStatusReadyAt},
-		{name: "create to ready pods", from: func(o observation) time.Time { return o.created }, to: podsReadyAt},
-		{name: "ready pods to state Running", from: podsReadyAt, to: stateRunningAt},
-	}
-	for _, step := range steps {
+	// A controller that falls behind can skip a status, so record also how often each was seen.
+	record := func(name string, from, to func(observation) time.Time) []time.Duration {
 		var delays []time.Duration
 		for _, job := range jobs {
 			observed := env.observer.get(job)
-			if from, to := step.from(observed), step.to(observed); !from.IsZero() && !to.IsZero() {
-				delays = append(delays, to.Sub(from))
+			if start, end := from(observed), to(observed); !start.IsZero() && !end.IsZero() {
+				delays = append(delays, end.Sub(start))
 			}
 		}
 
 		slices.Sort(delays)
-		recorder.add(step.name+": seen", "%", 100*float64(len(delays))/float64(len(jobs)))
-		recorder.recordLatencies(step.name, delays)
+		recorder.add(name+": seen", "%", 100*float64(len(delays))/float64(len(jobs)))
+		recorder.recordLatencies(name, delays)
+
+		return delays
+	}
+
+	record("create to ready pods", submittedAt, podsReadyAt)
+	jobSet := record("ready pods to ready JobSet", podsReadyAt, jobSetReadyAt)
+	record("ready pods to ready jobsStatus", podsReadyAt, jobsStatusReadyAt)
+	state := record("ready pods to state Running", podsReadyAt, stateRunningAt)
+	if len(jobSet) > 0 && len(state) > 0 {
+		recorder.add(runningDelayShare, "%", 100*quantile(state, 0.5).Seconds()/quantile(jobSet, 0.5).Seconds())
 	}
 }

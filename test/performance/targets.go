@@ -16,6 +16,8 @@ type target struct {
 var targets = []target{
 	// A snapshot, a JobSet, five statuses and two Events. The bound tolerates occasional conflicts, but not another request.
 	{scenario: "life", metric: lifeRequests, bound: 9.9},
+	// The state follows the pods, and does not wait for JobSet.
+	{scenario: "life", metric: runningDelayShare, bound: 20},
 	{scenario: "scale", metric: peakMemory, bound: 1280 << 20 / 1e6},
 	// Without fair queues, a neighbor would wait for most of the burst.
 	{scenario: "neighbors", metric: latencyShareOfBurst, bound: 2},
