@@ -56,7 +56,8 @@ func TestClusterQuickstart(t *testing.T) {
 	if left := shell.Run(t, "kubectl get -k . --ignore-not-found -o name"); left != "" {
 		t.Errorf("the uninstallation left these objects:\n%s", left)
 	}
-	if left := env.Kubectl(t, "-n", other, "get", "configmaps", "-o", "name"); strings.Contains(left, "hook") || !strings.Contains(left, "mine") {
+	left := env.Kubectl(t, "-n", other, "get", "configmaps", "-o", "name")
+	if strings.Contains(left, "hook") || !strings.Contains(left, "mine") {
 		t.Errorf("got these ConfigMaps after the uninstallation, want only that of the worker hook to be deleted:\n%s", left)
 	}
 }
