@@ -24,22 +24,24 @@ var requiredCRDs = map[schema.GroupVersion][]string{
 }
 
 // waitForCRDs returns when no required CRD is missing, or ctx is canceled. It logs one message,
-// where the informers would log an error for each of their retries.
-func waitForCRDs(ctx context.Context, client discovery.DiscoveryInterface) {
+// where the informers would log an error for each of their retries. It reports whether it waited.
+func waitForCRDs(ctx context.Context, client discovery.DiscoveryInterface) bool {
 	missing := missingCRDs(ctx, client)
 	if len(missing) == 0 {
-		return
+		return false
 	}
 	klog.FromContext(ctx).Info("Waiting for missing CRDs: run make install, or see docs/getting-started/installation.md", "crds", missing)
 
 	for len(missing) > 0 {
 		select {
 		case <-ctx.Done():
-			return
+			return true
 		case <-time.After(crdPollInterval):
 			missing = missingCRDs(ctx, client)
 		}
 	}
+
+	return true
 }
 
 // missingCRDs returns the sorted names of the required CRDs that the API server does not serve.

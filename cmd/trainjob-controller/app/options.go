@@ -71,8 +71,9 @@ type Options struct {
 	LeaderElection leader.Config
 	Logs           *logsapi.LoggingConfiguration
 
-	// CreateLeaseNamespace creates the namespace of the Lease if it is missing. It has no flag.
-	CreateLeaseNamespace bool
+	// Standalone is true if the controller runs with a kubeconfig, and not as part of an installation
+	// whose Lease it has been told to use. It has no flag.
+	Standalone bool
 }
 
 // WebhookOptions configures the admission webhooks and their certificate.
