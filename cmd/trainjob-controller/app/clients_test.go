@@ -38,6 +38,7 @@ func TestRestConfig(t *testing.T) {
 		"flag takes precedence": {flag: kubeconfig("from-flag"), env: kubeconfig("from-env"), wantHost: "from-flag"},
 		"missing file":          {flag: "/does/not/exist", env: kubeconfig("from-env"), wantErr: "/does/not/exist"},
 		"outside a cluster":     {wantErr: "use --kubeconfig or $KUBECONFIG"},
+		"no current context":    {flag: writeKubeconfig(t, "{}"), wantErr: "has no current context"},
 		"two files":             {env: twoFiles, wantHost: "first"},
 		"another context":       {env: twoFiles, context: "second", wantHost: "second"},
 		"unknown context":       {env: twoFiles, context: "third", wantErr: `"third" does not exist`},
