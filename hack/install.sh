@@ -31,8 +31,9 @@ crd=$(kubectl get --ignore-not-found crd/trainjobs.trainer.kubeflow.org \
 jobset=$(kubectl get --ignore-not-found -o name crd/jobsets.jobset.x-k8s.io)
 if [[ -z $jobset ]]; then
   # After a partial installation, the next run would find the CRD and skip JobSet.
-  retry="kubectl --context $context apply --server-side -f $jobset_manifests"
-  trap 'fail "JobSet is not fully installed. Before you run make install again, run: $retry"' EXIT
+  retry=$(printf 'kubectl --context %q apply --server-side -f %q' "$context" "$jobset_manifests")
+  trap 'fail "JobSet is not fully installed. If its manifests could not be read, set JOBSET_MANIFESTS to a local copy." \
+    "Otherwise, run this command before you run make install again: $retry"' EXIT
   kubectl apply --server-side -f "$jobset_manifests"
   trap - EXIT
 fi
