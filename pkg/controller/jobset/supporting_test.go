@@ -292,7 +292,9 @@ func TestSyncHandlerProgress(t *testing.T) {
 		f.createTrainJob(builders.TorchSpec())
 		f.Fail("create configmaps", ct.ErrQuota)
 		f.sync("create configmaps", createJobSet, writeStatus)
-		f.ExpectEvents("Warning QuotaExceeded The pods cannot report progress", "Normal JobSetCreated")
+		f.expectSyncError("create configmaps")
+		f.expectSyncError("create configmaps")
+		f.ExpectEvents("Normal JobSetCreated", "Warning QuotaExceeded The pods cannot report progress")
 
 		f.Fail("create configmaps", nil)
 		f.sync("create configmaps")
