@@ -1,9 +1,12 @@
 package jobset
 
 import (
+	"fmt"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
@@ -32,8 +35,8 @@ func (c *Controller) warnOfSlowGarbageCollection(o *observation) time.Duration {
 	case !wait.warned:
 		wait.warned = true
 		c.recorder.Eventf(o.job, corev1.EventTypeWarning, controller.EventGarbageCollectionDelayed,
-			"The pods of Job %q should have stopped a minute ago, but the Kubernetes garbage collector has not deleted them. "+
-				"Ask your administrator to check kube-controller-manager.", job.Name)
+			"The pods of Job %q should have stopped a minute ago, but the Kubernetes garbage collector has not deleted them. %s",
+			job.Name, collectionHint(o.jobSet))
 	}
 
 	if wait != o.state.collection {
@@ -41,6 +44,19 @@ func (c *Controller) warnOfSlowGarbageCollection(o *observation) time.Duration {
 	}
 
 	return remaining
+}
+
+// collectionHint returns what to check if pods are not collected. js may be nil.
+func collectionHint(js *jobset.JobSet) string {
+	if js != nil && !js.DeletionTimestamp.IsZero() {
+		for _, finalizer := range js.Finalizers {
+			if finalizer != metav1.FinalizerDeleteDependents && finalizer != metav1.FinalizerOrphanDependents {
+				return fmt.Sprintf("It waits for another controller to remove the finalizer %q from the JobSet.", finalizer)
+			}
+		}
+	}
+
+	return "Ask your administrator to check kube-controller-manager."
 }
 
 // collectionWait tracks a wait for the garbage collector. The zero value means that there is none.

@@ -8,6 +8,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
@@ -40,6 +41,17 @@ func TestSlowGarbageCollection(t *testing.T) {
 			ct.Expect(t, "later warnings", 0, warningsAfter(f, time.Hour))
 		})
 	}
+
+	runWithFixture(t, "names a finalizer that keeps the JobSet", func(t *testing.T, f *fixture) {
+		f.setupTraining()
+		f.start()
+		f.editJobSet(func(js *jobset.JobSet) {
+			js.DeletionTimestamp = new(metav1.NewTime(f.Clock.Now()))
+			js.Finalizers = []string{"example.com/audit"}
+		})
+		f.Step(time.Minute)
+		ct.ExpectContains(t, strings.Join(f.Events(), "\n"), `remove the finalizer "example.com/audit"`)
+	})
 
 	runWithFixture(t, "does not warn of pods that use their grace period", func(t *testing.T, f *fixture) {
 		f.setupTraining()
