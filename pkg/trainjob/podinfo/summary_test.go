@@ -7,6 +7,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -38,19 +39,26 @@ func TestSummarizeCounts(t *testing.T) {
 	expectEqual(t, "summary without a JobSet", want, got)
 }
 
-func TestCountPodsOfRecreatedJob(t *testing.T) {
+func TestCountPodsOfOtherOwners(t *testing.T) {
 	js := builders.JobSet(builders.TrainJob("a"))
-	recreated := metav1.NewTime(builders.Time(60))
+	ownedBy := func(uid types.UID, pod *corev1.Pod) *Pod {
+		info := FromPod(pod)
+		info.JobUID = uid
+		return info
+	}
+	// The Job was created through an API server whose clock is ahead.
+	job := builders.Job(js, "node", func(job *batchv1.Job) { job.CreationTimestamp = metav1.NewTime(builders.Time(60)) })
 	children := Children{
-		Jobs: []*Job{FromJob(builders.Job(js, "node", func(job *batchv1.Job) { job.CreationTimestamp = recreated }))},
+		Jobs: []*Job{FromJob(job)},
 		Pods: []*Pod{
-			FromPod(builders.Pod(js, "old and ready")),
-			FromPod(builders.Pod(js, "old and succeeded", builders.Phase(corev1.PodSucceeded))),
-			FromPod(builders.Pod(js, "new", func(pod *corev1.Pod) { pod.CreationTimestamp = recreated })),
+			ownedBy("previous", builders.Pod(js, "old and ready")),
+			ownedBy("previous", builders.Pod(js, "old and succeeded", builders.Phase(corev1.PodSucceeded))),
+			ownedBy("", builders.Pod(js, "copy")),
+			FromPod(builders.Pod(js, "new")),
 		},
 	}
 
-	got := CountPods(js, children, recreated.Time)
+	got := CountPods(js, children, builders.Time(60))
 	expectEqual(t, "ready pods", 1, got.Ready["node"])
 	expectEqual(t, "succeeded pods", 0, got.Succeeded["node"])
 }

@@ -31,7 +31,7 @@ type PodOption = func(*corev1.Pod)
 // Pod returns a ready pod that belongs to the replicated job "node" and has the JobSet's current restart count. The pod
 // is bound to the Kubernetes node "node-<name>".
 func Pod(js *jobset.JobSet, name string, opts ...PodOption) *corev1.Pod {
-	return applyOptions(&corev1.Pod{
+	pod := applyOptions(&corev1.Pod{
 		ObjectMeta: childObjectMeta(js, "node", name),
 		Spec:       corev1.PodSpec{NodeName: "node-" + name},
 		Status: corev1.PodStatus{
@@ -39,6 +39,11 @@ func Pod(js *jobset.JobSet, name string, opts ...PodOption) *corev1.Pod {
 			Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
 		},
 	}, opts)
+
+	job := Job(js, pod.Labels[jobset.ReplicatedJobNameKey])
+	pod.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(job, batchv1.SchemeGroupVersion.WithKind("Job"))}
+
+	return pod
 }
 
 // Phase replaces the pod's status with a status that contains only the given phase.
