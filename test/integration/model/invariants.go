@@ -394,6 +394,8 @@ func (c *checker) checkJobSetChild(write change) {
 	case write.resource == services && write.verb == "update" && a.number > 0:
 		c.count("Service updated")
 		return
+	case write.resource == services && write.verb == "update" && c.getChild(jobSets, a.history.job) == nil:
+		return // The successor of a deleted TrainJob uses its Service until the garbage collector removes it.
 	}
 
 	c.addViolationf("unexpected %s %s: the object is managed by the Job or JobSet controller", write.verb, write.key)
@@ -517,6 +519,11 @@ func (c *checker) checkDeadlineExceeded(job *trainer.TrainJob, limits trainer.Li
 	restartable := limits.BackoffLimit != nil && job.DeletionTimestamp == nil
 	mayRestart := !a.isFinished() || a.anyRun(c.hasLostNeededPod)
 	if restartable && mayRestart {
+		return
+	}
+
+	// The TrainJob was deleted during the backoff, and has already recorded a restart.
+	if a.ended {
 		return
 	}
 
