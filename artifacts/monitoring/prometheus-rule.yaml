@@ -151,7 +151,7 @@ spec:
       expr: |-
         sum by (resource, code) (
           (trainjob_controller_api_writes_total{job="trainjob-controller",resource="trainjobs/status",code="422"}
-            unless trainjob_controller_api_writes_total{job="trainjob-controller"} offset 15m)
+            unless trainjob_controller_api_writes_total{job="trainjob-controller",resource="trainjobs/status",code="422"} offset 15m)
             or increase(trainjob_controller_api_writes_total{job="trainjob-controller",resource=~"trainjobs|trainjobs/status|leases|(mutating|validating)webhookconfigurations",code=~"400|401|403|422"}[15m])
             or increase(trainjob_controller_api_writes_total{job="trainjob-controller",resource="secrets",verb!="create",code=~"400|401|403|422"}[15m])
         ) > 0

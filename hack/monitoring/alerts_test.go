@@ -111,7 +111,6 @@ var alertCases = map[string]struct {
 	"TrainJobAPIWritesRejected": {
 		notFiring: `Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="409"} 0+10x60
 			Capi_writes_total{J,verb="create",resource="jobsets",code="403"} 0+10x60
-			Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="422"} 1x60
 			Capi_writes_total{J,verb="create",resource="secrets",code="403"} 0+10x60
 			Capi_writes_total{J,verb="create",resource="secrets",code="409"} 0+10x60`,
 		firing: `Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="403"} 0+10x60`,
