@@ -59,6 +59,7 @@ func TestGangRestart(t *testing.T) {
 func TestGangRestartAfterPreemption(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(2)...)
+	priorityClass := createPriorityClass(t, ns, 1000) // Admission needs a moment to see it.
 	env.NewRuntime(t, ns, harness.WithBackoffLimit(gangRuntime(t, ns, builders.TorchSpec(), 2, `{}`), 0))
 	env.NewTrainJob(t, ns, "a")
 	env.WaitForAttempt(t, ns, "a", 1)
@@ -67,7 +68,7 @@ func TestGangRestartAfterPreemption(t *testing.T) {
 	preemptor := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: "preemptor"},
 		Spec: corev1.PodSpec{
-			PriorityClassName: createPriorityClass(t, ns, 1000),
+			PriorityClassName: priorityClass,
 			NodeSelector:      victim.Spec.NodeSelector,
 			Containers:        []corev1.Container{{Name: "main", Image: "none", Resources: victim.Spec.Containers[0].Resources}},
 		},
