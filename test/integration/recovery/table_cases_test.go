@@ -283,7 +283,6 @@ var shapes = []shape{
 		victim:             1,
 		victimPrefix:       "a-node-0-1-",
 		peerError:          &connectionError,
-		handledByJob:       failuresOfThePod,
 		countedAsSuccess:   []*event{evicted0, shutdown0, pressure0},
 		waitsForLostPod:    true,
 		alwaysWithLimit:    []*event{evicted0, shutdown0, nodeLost},
