@@ -6,10 +6,6 @@ tool (
 	github.com/elastic/crd-ref-docs
 	github.com/google/go-containerregistry/cmd/crane
 	golang.org/x/tools/cmd/deadcode
-	k8s.io/code-generator/cmd/client-gen
-	k8s.io/code-generator/cmd/deepcopy-gen
-	k8s.io/code-generator/cmd/informer-gen
-	k8s.io/code-generator/cmd/lister-gen
 	sigs.k8s.io/controller-tools/cmd/controller-gen
 )
 
