@@ -43,5 +43,5 @@ func IsRestarting(status *trainer.TrainJobStatus) bool {
 	f := status.LastFailure
 	starting := status.State == trainer.TrainJobPending || status.Initializing
 
-	return starting && f != nil && !f.Time.Before(status.ResumeTime)
+	return starting && f != nil && !f.FailureTime.Before(status.ResumeTime)
 }

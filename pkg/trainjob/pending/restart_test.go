@@ -27,7 +27,7 @@ func TestNodesLostInRestart(t *testing.T) {
 			failed := metav1.NewTime(builders.Time(10))
 			job := builders.TrainJob("a")
 			job.Status.State = trainer.TrainJobPending
-			job.Status.LastFailure = &trainer.Failure{Attempt: 1, Time: failed}
+			job.Status.LastFailure = &trainer.Failure{Attempt: 1, FailureTime: failed}
 			job.Status.Attempts = []trainer.AttemptRecord{{Attempt: 1, ReadyTime: &failed}}
 			tc.change(job)
 

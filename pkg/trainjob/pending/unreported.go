@@ -41,11 +41,11 @@ func UnreportedJob(js *jobset.JobSet, jobs []*podinfo.Job, now time.Time) (*trai
 	}
 
 	return &trainer.Blocker{
-		Reason:  trainer.ReasonWaitingForJobSet,
-		Kind:    trainer.BlockerKindJobSet,
-		Name:    js.Name,
-		Message: problem + " Check that the JobSet controller is running, and read its log.",
-		Time:    metav1.NewTime(late),
+		Reason:     trainer.ReasonWaitingForJobSet,
+		Kind:       trainer.BlockerKindJobSet,
+		Name:       js.Name,
+		Message:    problem + " Check that the JobSet controller is running, and read its log.",
+		ReportTime: metav1.NewTime(late),
 	}, 0
 }
 

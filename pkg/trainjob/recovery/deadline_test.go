@@ -60,7 +60,7 @@ func TestJobDeadline(t *testing.T) {
 
 	t.Run("names the replicated job, and the time of the first condition", func(t *testing.T) {
 		f := newWorld(handsOff, expires, jobFails("node", batchv1.JobFailed, batchv1.JobReasonDeadlineExceeded, 130)).decide(140).LastFailure
-		expect(t, "time", timeAt(100), f.Time)
+		expect(t, "time", timeAt(100), f.FailureTime)
 		expect(t, "description",
 			`Replicated job "node" exceeded the activeDeadlineSeconds of its Job template in the runtime`, trainjob.DescribeFailure(f))
 	})

@@ -76,10 +76,10 @@ func TestJobDeadline(t *testing.T) {
 			job, err := env.Core.BatchV1().Jobs(f.namespace).Get(t.Context(), jobName+"-"+tc.replicatedJob+"-0", metav1.GetOptions{})
 			harness.Must(t, err)
 			isTime := func(c batchv1.JobCondition) bool {
-				return c.Type == batchv1.JobFailureTarget && c.LastTransitionTime.Equal(&status.LastFailure.Time)
+				return c.Type == batchv1.JobFailureTarget && c.LastTransitionTime.Equal(&status.LastFailure.FailureTime)
 			}
 			if !slices.ContainsFunc(job.Status.Conditions, isTime) {
-				t.Errorf("got lastFailure.time %v, want that of FailureTarget in %v", status.LastFailure.Time, job.Status.Conditions)
+				t.Errorf("got lastFailure.failureTime %v, want that of FailureTarget in %v", status.LastFailure.FailureTime, job.Status.Conditions)
 			}
 			for _, version := range versions.list(f.namespace) {
 				if message := version.Status.Message; containsAll(message, []string{want, "is retrying"}) {

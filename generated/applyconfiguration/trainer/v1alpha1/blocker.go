@@ -23,8 +23,8 @@ type BlockerApplyConfiguration struct {
 	Name *string `json:"name,omitempty"`
 	// message is a human-readable description of the problem and how to fix it.
 	Message *string `json:"message,omitempty"`
-	// time is when this message was reported.
-	Time *v1.Time `json:"time,omitempty"`
+	// reportTime is when this message was reported.
+	ReportTime *v1.Time `json:"reportTime,omitempty"`
 }
 
 // BlockerApplyConfiguration constructs a declarative configuration of the Blocker type for use with
@@ -65,10 +65,10 @@ func (b *BlockerApplyConfiguration) WithMessage(value string) *BlockerApplyConfi
 	return b
 }
 
-// WithTime sets the Time field in the declarative configuration to the given value
+// WithReportTime sets the ReportTime field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Time field is set to the value of the last call.
-func (b *BlockerApplyConfiguration) WithTime(value v1.Time) *BlockerApplyConfiguration {
-	b.Time = &value
+// If called multiple times, the ReportTime field is set to the value of the last call.
+func (b *BlockerApplyConfiguration) WithReportTime(value v1.Time) *BlockerApplyConfiguration {
+	b.ReportTime = &value
 	return b
 }

@@ -25,8 +25,8 @@ type PreflightStatusApplyConfiguration struct {
 	Nodes []string `json:"nodes,omitempty"`
 	// attempt is the number of the attempt in which the checks ran, starting at 1.
 	Attempt *int32 `json:"attempt,omitempty"`
-	// time is when the report was created.
-	Time *v1.Time `json:"time,omitempty"`
+	// reportTime is when the report was created.
+	ReportTime *v1.Time `json:"reportTime,omitempty"`
 }
 
 // PreflightStatusApplyConfiguration constructs a declarative configuration of the PreflightStatus type for use with
@@ -77,10 +77,10 @@ func (b *PreflightStatusApplyConfiguration) WithAttempt(value int32) *PreflightS
 	return b
 }
 
-// WithTime sets the Time field in the declarative configuration to the given value
+// WithReportTime sets the ReportTime field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Time field is set to the value of the last call.
-func (b *PreflightStatusApplyConfiguration) WithTime(value v1.Time) *PreflightStatusApplyConfiguration {
-	b.Time = &value
+// If called multiple times, the ReportTime field is set to the value of the last call.
+func (b *PreflightStatusApplyConfiguration) WithReportTime(value v1.Time) *PreflightStatusApplyConfiguration {
+	b.ReportTime = &value
 	return b
 }
