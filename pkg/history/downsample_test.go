@@ -8,31 +8,75 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// TestDownsampleRepeatedly adds a report every ten seconds, and downsamples as the store does.
+// TestDownsampleRepeatedly adds a report every ten seconds for seven days, and downsamples as the store does.
 func TestDownsampleRepeatedly(t *testing.T) {
-	const day = 24 * time.Hour
-	start := time.Unix(0, 0)
+	const (
+		day  = 24 * time.Hour
+		days = 7
+	)
+	start := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 
-	for _, days := range []int{2, 7, 30} {
-		var points []ProgressPoint
-		for age := time.Duration(0); age < time.Duration(days)*day; age += 10 * time.Second {
-			if points = append(points, ProgressPoint{Time: start.Add(age)}); len(points) <= 2*MaxProgressPoints {
-				continue
+	for name, tc := range map[string]struct {
+		first []ProgressPoint
+		// suspension is the time without reports after the third day.
+		suspension time.Duration
+	}{
+		"without interruption":  {},
+		"one report dated 1970": {first: []ProgressPoint{{Time: time.Unix(0, 0)}}},
+		"a long suspension":     {suspension: 100 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			startOfDay := func(i int) time.Time {
+				if i >= 3 {
+					return start.Add(time.Duration(i)*day + tc.suspension)
+				}
+				return start.Add(time.Duration(i) * day)
 			}
 
-			var kept []ProgressPoint
-			for _, i := range sets.List(Downsample(points, MaxProgressPoints)) {
-				kept = append(kept, points[i])
+			points := tc.first
+			for i := range days {
+				for age := time.Duration(0); age < day; age += 10 * time.Second {
+					points = append(points, ProgressPoint{Time: startOfDay(i).Add(age)})
+					if len(points) > 2*MaxProgressPoints {
+						points = downsampled(points, MaxProgressPoints)
+					}
+				}
 			}
-			points = kept
-		}
 
-		perDay := make([]int, days)
-		for _, p := range points {
-			perDay[p.Time.Sub(start)/day]++
-		}
-		if want := MaxProgressPoints / days / 3; slices.Min(perDay) < want {
-			t.Errorf("got %v points per day, want at least %d for each", perDay, want)
+			perDay := make([]int, days)
+			for i := range perDay {
+				for _, p := range points {
+					if age := p.Time.Sub(startOfDay(i)); age >= 0 && age < day {
+						perDay[i]++
+					}
+				}
+			}
+			t.Logf("points per day: %v", perDay)
+			if want := MaxProgressPoints / days * 2 / 3; slices.Min(perDay) < want {
+				t.Errorf("got %v points per day, want at least %d for each", perDay, want)
+			}
+		})
+	}
+}
+
+func TestDownsampleKeepsEndsAndExtremes(t *testing.T) {
+	var points []ProgressPoint
+	for i, loss := range []string{"3", "3", "9", "3", "NaN", "text", "3", "1", "3", "3", "3", "3"} {
+		points = append(points, ProgressPoint{Time: time.Unix(int64(i), 0), Metrics: map[string]string{"loss": loss}})
+	}
+
+	for limit, want := range map[int][]int{0: {0, 11}, 4: {0, 2, 7, 11}} {
+		if got := sets.List(Downsample(points, limit)); !slices.Equal(got, want) {
+			t.Errorf("got indexes %v with a limit of %d, want %v", got, limit, want)
 		}
 	}
+}
+
+func downsampled(points []ProgressPoint, limit int) []ProgressPoint {
+	var kept []ProgressPoint
+	for _, i := range sets.List(Downsample(points, limit)) {
+		kept = append(kept, points[i])
+	}
+
+	return kept
 }
