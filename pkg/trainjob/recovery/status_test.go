@@ -111,3 +111,26 @@ func TestCrashWithoutRetries(t *testing.T) {
 		})
 	}
 }
+
+// kube-controller-manager or JobSet is behind, so the JobSet still counts the Job as ready.
+func TestCrashBeforeJobSetReportsIt(t *testing.T) {
+	const crash = "Exit code 1 (pod 1, node node-p1). Attempt 1 has failed. Waiting for its pods to stop"
+	for name, tc := range map[string]struct {
+		opts    []option
+		state   trainer.TrainJobState
+		message string
+	}{
+		"the Job has not failed yet": {opts: with(withoutRetries), state: trainer.TrainJobPending, message: crash},
+		"the Job has failed":         {opts: with(jobFailing(101)), state: trainer.TrainJobPending, message: crash},
+		"without a backoffLimit":     {opts: with(handsOff, withoutRetries), state: trainer.TrainJobPending, message: crash},
+		"elastic training survives":  {opts: with(elastic), state: trainer.TrainJobRunning, message: "All training pods are ready"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(append(tc.opts, jobsStatus(builders.ReadyStatus("node")), pod("p1", exited(1, 100)))...)
+			w.sync(102, nil)
+			expect(t, "state", tc.state, w.job.Status.State)
+			expect(t, "message", tc.message, w.job.Status.Message)
+			expect(t, "jobsStatus", []trainer.JobStatus{{Name: "node", Ready: 1, Active: 1}}, w.job.Status.JobsStatus)
+		})
+	}
+}
