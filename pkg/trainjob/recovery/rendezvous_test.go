@@ -5,9 +5,13 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/pending"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
+	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/podstatus"
 )
 
@@ -75,6 +79,42 @@ func TestInitializingPeer(t *testing.T) {
 			for _, text := range []string{d.LastFailure.Message, trainjob.DescribeFailure(d.LastFailure)} {
 				expect(t, "number of notes in "+text, tc.wantNotes, strings.Count(text, note))
 			}
+		})
+	}
+}
+
+func TestPeerWithoutItsVolume(t *testing.T) {
+	const (
+		waited      = "The pod was still waiting for its container to be created"
+		multiAttach = `Multi-Attach error for volume "pvc-1" Volume is already used by pod(s) p0`
+	)
+	creating := func(pod *corev1.Pod) {
+		pod.Status = corev1.PodStatus{Phase: corev1.PodPending, ContainerStatuses: []corev1.ContainerStatus{
+			{Name: "node", State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}}},
+		}}
+	}
+
+	for name, tc := range map[string]struct {
+		event *podinfo.Event
+		want  string
+	}{
+		"the status shows an error": {
+			event: &podinfo.Event{Reason: "FailedAttachVolume", Message: multiAttach, Time: builders.Time(6)},
+			want:  waited + ": " + multiAttach + " (pod 1, node node-p1)",
+		},
+		"the status shows only a slow start": {want: waited + " (pod 1, node node-p1)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(neverReady, withoutRetries, pod("p1", creating))
+			in := w.input(800)
+			in.Children.Events = map[types.UID]*podinfo.Event{w.pods[1].UID: tc.event}
+			w.job.Status.BlockedBy, _ = pending.Blocker(w.job, w.jobSet, in.Children, in.Now)
+			expect(t, "blocked pod", "p1", w.job.Status.BlockedBy.Name)
+
+			for _, change := range with(pod("p0", timedOut), synced(900), pod("p1", deleted(901)), synced(901), failedAt(902), synced(903)) {
+				change(w)
+			}
+			expect(t, "recorded cause", tc.want, w.job.Status.Attempts[0].Message)
 		})
 	}
 }
