@@ -22,6 +22,26 @@ func IncludesTraining(js *jobset.JobSet, finished []string) bool {
 	return slices.ContainsFunc(finished, func(name string) bool { return roles[name] == RoleTraining && awaited.Has(name) })
 }
 
+// HasTrained reports whether a status shows that training has finished, in a TrainJob in which a
+// step such as an upload follows it. Unlike IncludesTraining, it needs no JobSet.
+func HasTrained(status *trainer.TrainJobStatus, runtime *trainer.TrainingRuntimeSpec) bool {
+	var finished []string
+	if status.FinishedSteps != nil {
+		finished = status.FinishedSteps.ReplicatedJobs
+	} else if status.Lifecycle == nil || status.Lifecycle.BackoffLimit == nil {
+		// The controller records no steps. A Job also succeeds if an interrupted pod exits with
+		// code 0, which is a failure.
+		for _, s := range status.JobsStatus {
+			hasFailure := status.LastFailure != nil && status.LastFailure.ReplicatedJob == s.Name
+			if s.Succeeded > 0 && s.Active+s.Failed == 0 && !hasFailure {
+				finished = append(finished, s.Name)
+			}
+		}
+	}
+
+	return IncludesTraining(&jobset.JobSet{Spec: runtime.Template.Spec}, finished)
+}
+
 // AnnotationTrainingFinished is "true" on a JobSet that omits training.
 const AnnotationTrainingFinished = "trainer.kubeflow.org/training-finished"
 
