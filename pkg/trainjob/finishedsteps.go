@@ -22,6 +22,10 @@ func IncludesTraining(js *jobset.JobSet, finished []string) bool {
 	return slices.ContainsFunc(finished, func(name string) bool { return roles[name] == RoleTraining && awaited.Has(name) })
 }
 
+// MessageTrainingFinished starts the status message of a TrainJob that is in a later step, or that
+// has exceeded its deadline there.
+const MessageTrainingFinished = "Training has finished"
+
 // HasTrained reports whether a status shows that training has finished, in a TrainJob in which a
 // step such as an upload follows it. Unlike IncludesTraining, it needs no JobSet.
 func HasTrained(status *trainer.TrainJobStatus, runtime *trainer.TrainingRuntimeSpec) bool {
