@@ -10,10 +10,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 // The test uses the runtimes' tolerations, and Kubernetes' default node monitor grace period and termination grace period.
@@ -53,6 +55,35 @@ func TestLostNodeWithDefaultTimeouts(t *testing.T) {
 				t.Errorf("failed to get the lost pod, which must not be force deleted: %v", err)
 			}
 		})
+	}
+}
+
+// The pods of both TrainJobs belong to attempt 1.
+func TestLostPodOfDeletedTrainJob(t *testing.T) {
+	t.Parallel()
+	runtime := bundledRuntime(t, torchRuntime)
+	useDedicatedNodes(t, runtime, numRanks+1)
+	f := newFixture(t, runtime)
+	_, old := f.waitForAttempt(1)
+	kubelet.disconnect(old[1].Spec.NodeName)
+	f.waitFor("a message that names the node", func(s *trainer.TrainJobStatus) bool { return strings.Contains(s.Message, old[1].Spec.NodeName) })
+
+	trainJobs := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace)
+	job := env.TrainJob(t, f.namespace, jobName)
+	harness.Must(t, trainJobs.Delete(t.Context(), jobName, metav1.DeleteOptions{}))
+	_, err := trainJobs.Create(t.Context(), &trainer.TrainJob{ObjectMeta: metav1.ObjectMeta{Name: jobName}, Spec: job.Spec}, metav1.CreateOptions{})
+	harness.Must(t, err)
+
+	var pods []*corev1.Pod
+	f.waitUntil("new pods", func() bool {
+		pods = f.livePods(func(pod *corev1.Pod) bool {
+			return pod.Labels[jobset.JobSetUIDKey] != old[1].Labels[jobset.JobSetUIDKey]
+		})
+		return len(pods) == numRanks
+	})
+	f.waitForEndpoints(pods)
+	if _, err := env.Core.CoreV1().Pods(f.namespace).Get(t.Context(), old[1].Name, metav1.GetOptions{}); err != nil {
+		t.Errorf("failed to get the lost pod, without which the test proves nothing: %v", err)
 	}
 }
 
@@ -152,4 +183,35 @@ func TestNodeRejectsEveryPod(t *testing.T) {
 	f.evict(pods[0], exit{code: 143})
 	f.waitForAttempt(4)
 	expectCounts(t, f.complete(), 3, 0)
+}
+
+// After a reboot, a kubelet admits its pods again before the GPU's device plugin is up.
+func TestAllNodesReboot(t *testing.T) {
+	t.Parallel()
+	runtime := bundledRuntime(t, torchRuntime)
+	useDedicatedNodes(t, runtime, numRanks)
+	f := newFixture(t, runtime, withBackoffLimit(0))
+
+	for attempt := int32(1); attempt <= 2; attempt++ {
+		_, pods := f.waitForAttempt(attempt)
+		for _, pod := range pods {
+			kubelet.updateStatus(pod, func(pod *corev1.Pod) {
+				podstatus.Exit(pod, mainContainer, corev1.ContainerStateTerminated{ExitCode: 137, Reason: "ContainerStatusUnknown"}, nodeTime(pod))
+				podstatus.Reject(pod, podstatus.NoHealthyDevices, nodeTime(pod))
+			})
+		}
+	}
+
+	status, _ := f.waitForAttempt(3)
+	for _, record := range status.Attempts {
+		if record.Reason != trainer.FailureNodeRebooted {
+			t.Errorf("got attempt %+v, want a reboot", record)
+		}
+	}
+	for _, node := range recoveryStatus(status).Nodes {
+		if node.Faulty || node.Excluded {
+			t.Errorf("got node %+v, want it to be only avoided", node)
+		}
+	}
+	expectCounts(t, f.complete(), 2, 0)
 }
