@@ -3,4 +3,4 @@ kind: Kustomization
 resources:
 - managed-fields.yaml
 - runtime-snapshots.yaml
-- ttl-removal.yaml
+- warnings.yaml

@@ -85,7 +85,7 @@ for role in lookups crd; do kubectl create clusterrolebinding $role --clusterrol
 …/jobsets.jobset.x-k8s.io serverside-applied
 deployment.apps/jobset-controller-manager serverside-applied
 …/trainjobs.trainer.kubeflow.org created
-…/trainjob-ttl-removal created
+…/trainjob-warnings created
 …/torch-distributed created`)
 	waitForLogLine(t, controller.log, "Starting workers")
 

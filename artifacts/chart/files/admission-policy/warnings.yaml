@@ -4,7 +4,7 @@
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: trainjob-ttl-removal
+  name: trainjob-warnings
   labels:
     app.kubernetes.io/name: trainjob-controller
 spec:
@@ -37,9 +37,9 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: trainjob-ttl-removal
+  name: trainjob-warnings
   labels:
     app.kubernetes.io/name: trainjob-controller
 spec:
-  policyName: trainjob-ttl-removal
+  policyName: trainjob-warnings
   validationActions: ["Warn"]
