@@ -203,3 +203,45 @@ func TestTTLRemovalPolicy(t *testing.T) {
 	harness.ExpectOutput(t, apply("ttl-recorded", withoutTTL, ""), warning+"\n…/ttl-recorded configured")
 	expectNoWarning("the field was removed earlier", apply("ttl-recorded", "{suspend: true}", ""))
 }
+
+func TestResourcesPolicy(t *testing.T) {
+	applyPolicies(t)
+	shell := env.NewShell(t)
+	apply := func(resources, flags string) string {
+		t.Helper()
+		shell.Write(t, "trainjob.yaml", "---\n{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, metadata: {name: resources}, "+
+			"spec: {runtimeRef: {name: torch}, trainer: {resourcesPerNode: "+resources+"}}}")
+		return shell.Run(t, "kubectl apply -f trainjob.yaml "+flags)
+	}
+	warns := func(resources string) bool {
+		return strings.Contains(apply(resources, "--dry-run=server"), "an existing JobSet keeps its resources")
+	}
+	apply("{requests: {cpu: 0.5, memory: 1Gi}, limits: {cpu: 2}}", "")
+	t.Cleanup(func() {
+		if out, err := env.TryKubectl(context.Background(), "delete", "trainjob", "resources"); err != nil {
+			t.Errorf("failed to delete the TrainJob: %v\n%s", err, out)
+		}
+	})
+
+	harness.Eventually(t, harness.Timeout, func() string {
+		if !warns("{requests: {cpu: 0.5, memory: 2Gi}, limits: {cpu: 2}}") {
+			return "got no warning"
+		}
+		return ""
+	})
+	for resources, want := range map[string]bool{
+		"{requests: {cpu: 500m, memory: 1024Mi}, limits: {cpu: '2'}}":        false,
+		"{requests: {cpu: '0.5', memory: 1073741824}, limits: {cpu: 2000m}}": false,
+		"{requests: {cpu: 0.6, memory: 1Gi}, limits: {cpu: 2}}":              true,
+		"{requests: {cpu: 0.5, memory: 1G}, limits: {cpu: 2}}":               true,
+		"{requests: {cpu: 0.5, memory: 1Gi}, limits: {cpu: 3}}":              true,
+		"{requests: {cpu: 0.5, memory: 1Gi}, limits: {cpu: 2.5}}":            true,
+		"{requests: {cpu: 0.5, memory: 1Gi}, limits: {cpu: 2, memory: 1Gi}}": true,
+		"{requests: {cpu: 0.5, memory: 1Gi}, limits: {memory: 2}}":           true,
+		"{requests: {cpu: 0.5, memory: 1Gi}}":                                true,
+	} {
+		if got := warns(resources); got != want {
+			t.Errorf("%s: got a warning: %t, want: %t", resources, got, want)
+		}
+	}
+}

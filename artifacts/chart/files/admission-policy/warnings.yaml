@@ -1,5 +1,4 @@
-# The CRD accepts the removal of a TTL, because Kueue drops the field, but the TTL still applies. This policy warns about
-# that. If the webhook runs, it restores the field first, and returns its own warning. See docs/tasks/deadlines.md.
+# This policy warns about updates that the CRD accepts, but that do not have the effect that a user expects.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -17,6 +16,8 @@ spec:
         resources: ["trainjobs"]
         scope: Namespaced
   validations:
+    # The CRD accepts the removal of a TTL, because Kueue drops the field, but the TTL still applies. If the webhook runs, it
+    # restores the field first, and returns its own warning. See docs/tasks/deadlines.md.
     # Until the controller has recorded the TTL in the status, removing the field does remove the TTL.
     - expression: >-
         !oldObject.?spec.ttlSecondsAfterFinished.hasValue() || object.?spec.ttlSecondsAfterFinished.hasValue() ||
@@ -25,7 +26,8 @@ spec:
         'spec.ttlSecondsAfterFinished: the TTL still applies after you remove the field. The TrainJob and the volume claims ' +
         'that it owns are deleted ' + string(oldObject.status.lifecycle.ttlSecondsAfterFinished) +
         ' seconds after it finishes, so copy your results before then'
-    # Compare values, because a Go client rewrites 0.5 as 500m. The webhook then rejects the edit, so the message fits both cases.
+    # The CRD cannot compare quantities by value, which is needed because a Go client rewrites 0.5 as 500m. Only the webhook
+    # rejects this edit. It runs after this policy, so the message must fit both results.
     - expression: >-
         ['requests', 'limits'].all(list,
         [dyn(oldObject).?spec.trainer.resourcesPerNode[?list].orValue({})].all(before,
