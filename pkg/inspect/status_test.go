@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -117,5 +118,27 @@ func TestFailedContainers(t *testing.T) {
 	if p := s.Pods[0]; len(p.FailedContainers) != 1 || p.FailedContainers[0].ExitCode != 137 ||
 		p.FailedContainers[0].Reason != "OOMKilled" || p.Restarts != 2 {
 		t.Errorf("got pod %+v, want exit code 137, OOMKilled and 2 restarts", p)
+	}
+}
+
+func TestUnhandledTrainJob(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change builders.TrainJobOption
+		second int
+		want   bool
+	}{
+		"a minute after the submission": {change: func(*trainer.TrainJob) {}, second: 60, want: true},
+		"a suspended TrainJob":          {change: builders.Suspend(true), second: 60, want: true},
+		"right after the submission":    {change: func(*trainer.TrainJob) {}, second: 2},
+		"with a state":                  {change: builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Epoch), second: 60},
+		"under Kubeflow Trainer": {
+			change: func(job *trainer.TrainJob) { job.Status.JobsStatus = []trainer.JobStatus{{Name: "node"}} }, second: 60,
+		},
+		"managed by MultiKueue": {change: func(job *trainer.TrainJob) { job.Spec.ManagedBy = new("kueue.x-k8s.io/multikueue") }, second: 60},
+	} {
+		message := NewStatus(&Objects{Job: builders.TrainJob("bert", tc.change)}, builders.Time(tc.second)).Message
+		if strings.Contains(message, "No controller has handled") != tc.want {
+			t.Errorf("%s: got message %q, want it to name the missing controller: %t", name, message, tc.want)
+		}
 	}
 }
