@@ -7,6 +7,8 @@ metadata:
 spec:
   runtimeRef:
     name: torch-distributed
+  trainer:
+    command: [torchrun, train.py]
   activeDeadlineSeconds: 5
   runtimePatches:
   - manager: example.com/demo

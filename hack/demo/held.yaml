@@ -20,3 +20,5 @@ spec:
                   metadata:
                     annotations:
                       trainjob.test/hold: running
+  trainer:
+    command: [torchrun, train.py]

@@ -42,6 +42,19 @@ func getKind(t *testing.T, document []byte) string {
 	return meta.Kind
 }
 
+// readmeExample returns the first YAML block of the README.
+func readmeExample(t *testing.T) []byte {
+	t.Helper()
+	readme, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
+	_, block, found := bytes.Cut(readme, []byte("```yaml\n"))
+	if err != nil || !found {
+		t.Fatalf("failed to find the README's example: %v", err)
+	}
+	block, _, _ = bytes.Cut(block, []byte("```"))
+
+	return block
+}
+
 func TestDefaultManifests(t *testing.T) {
 	runtimes := map[string]*runtimesnapshot.Runtime{}
 	for name, document := range readManifests(t, "runtimes") {
@@ -56,7 +69,19 @@ func TestDefaultManifests(t *testing.T) {
 		runtimes[runtime.Name] = runtimesnapshot.FromClusterTrainingRuntime(&runtime)
 	}
 	jobs := 0
-	for name, document := range readManifests(t, "examples") {
+	examples := readManifests(t, "examples")
+	examples["README.md"] = readmeExample(t)
+	for name, document := range readManifests(t, "examples/pipeline") {
+		var runtime trainer.TrainingRuntime
+		if getKind(t, document) == trainer.TrainJobKind {
+			examples["pipeline/"+name] = document
+		} else if err := yaml.Unmarshal(document, &runtime); err == nil {
+			runtimes[runtime.Name] = runtimesnapshot.FromTrainingRuntime(&runtime)
+		}
+	}
+
+	// Without the webhook, any finding would become a Warning event.
+	for name, document := range examples {
 		if getKind(t, document) != trainer.TrainJobKind {
 			continue
 		}
@@ -64,11 +89,7 @@ func TestDefaultManifests(t *testing.T) {
 		if err := yaml.UnmarshalStrict(document, job); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		review := ValidateCreate(job, runtimes[job.Spec.RuntimeRef.Name])
-		if ttl := job.Spec.TTLSecondsAfterFinished; ttl != nil && *ttl < minRecommendedTTL {
-			review.Warnings = review.Warnings[1:] // The example uses a short TTL on purpose.
-		}
-		expectValid(t, name, review)
+		expectValid(t, name, ValidateCreate(job, runtimes[job.Spec.RuntimeRef.Name]))
 		jobs++
 	}
 	if len(runtimes) < 5 || jobs < 10 {
