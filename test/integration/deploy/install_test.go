@@ -3,6 +3,7 @@ package deploy
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -14,6 +15,36 @@ import (
 // of the tests, with which make would compile all packages again, and on one core.
 func inRepository(commands string) string {
 	return fmt.Sprintf("unset GOFLAGS GOMAXPROCS\ncd %q\n%s", harness.SourceDir(), commands)
+}
+
+// foreignCRD stands for the CRD that Kubeflow Trainer leaves behind.
+const foreignCRD = `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
+  metadata: {name: trainjobs.trainer.kubeflow.org},
+  spec: {group: trainer.kubeflow.org, scope: Namespaced, names: {kind: TrainJob, plural: trainjobs},
+    versions: [{name: v1alpha1, served: true, storage: true,
+      schema: {openAPIV3Schema: {type: object, properties: {status: {type: object}}}}}]}}`
+
+func TestInstallOverTrainersCRD(t *testing.T) {
+	uninstall(t)
+	t.Cleanup(func() { uninstall(t) })
+	shell := env.NewShell(t)
+	shell.Write(t, "crd.yaml", "---\n"+foreignCRD)
+	shell.Run(t, `kubectl create -f crd.yaml && kubectl wait --for=condition=Established --timeout=2m -f crd.yaml
+kubectl create --raw /apis/trainer.kubeflow.org/v1alpha1/namespaces/default/trainjobs -f - \
+  <<<'{"apiVersion": "trainer.kubeflow.org/v1alpha1", "kind": "TrainJob", "metadata": {"name": "old"}}'`)
+
+	out, err := shell.Try(t, inRepository("make install"))
+	if err == nil || !strings.Contains(out, "TrainJobs exist: follow steps 1, 4 and 5") {
+		t.Errorf("got error %v, want one that names the steps of the migration:\n%s", err, out)
+	}
+
+	shell.Run(t, "kubectl -n default delete trainjob old")
+	out, err = shell.Try(t, inRepository("make install"))
+	advice := regexp.MustCompile(`(?m)^ +kubectl .* apply --server-side .*$`).FindString(out)
+	if err == nil || advice == "" || strings.Contains(out, "delete") {
+		t.Fatalf("got error %v, want one that advises only a server-side apply:\n%s", err, out)
+	}
+	harness.ExpectOutput(t, shell.Run(t, inRepository(advice+"\nmake install")), "…/torch-distributed created\nInstalled into context …")
 }
 
 // TestEmptyCluster starts the controller on a cluster that has no CRDs, and then runs make install.
@@ -57,11 +88,7 @@ for role in lookups crd; do kubectl create clusterrolebinding $role --clusterrol
 	for want, object := range map[string]string{
 		"Kubeflow Trainer is installed": `{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration,
   metadata: {name: validator.trainer.kubeflow.org}}`,
-		"is not from this project": `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
-  metadata: {name: trainjobs.trainer.kubeflow.org},
-  spec: {group: trainer.kubeflow.org, scope: Namespaced, names: {kind: TrainJob, plural: trainjobs},
-    versions: [{name: v1alpha1, served: true, storage: true,
-      schema: {openAPIV3Schema: {type: object, properties: {status: {type: object}}}}}]}}`,
+		"is not from this project": foreignCRD,
 		"already installed": `{apiVersion: apps/v1, kind: Deployment,
   metadata: {name: a, namespace: kube-public, labels: {app.kubernetes.io/name: trainjob-controller}},
   spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {containers: [{name: a, image: a}]}}}}`,
@@ -71,6 +98,7 @@ for role in lookups crd; do kubectl create clusterrolebinding $role --clusterrol
 			shell.Run(t, "kubectl create -f object.yaml")
 			defer shell.Run(t, "kubectl delete -f object.yaml")
 			expectFailure(t, install(admin, "jobset.yaml"), want)
+			expectFailure(t, inRepository(fmt.Sprintf("KUBECONFIG=%q make uninstall", admin)), want)
 		})
 	}
 	expectFailure(t, install(restricted, "jobset.yaml"), `"jobsets.jobset.x-k8s.io" is forbidden`)
