@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -153,20 +154,31 @@ const tracebackFrame = `  File "/opt/conda/lib/python3.12/site-packages/torch/nn
 func (env *environment) failPod(ctx context.Context, pod *corev1.Pod, kind workerhook.Kind, summary string, exitTime metav1.Time) error {
 	header := fmt.Sprintf(`trainjob-hook/v1 {"kind": %q, "rank": %d, "time": %d}`, kind, podinfo.Index(pod)*gpusPerNode, exitTime.Unix())
 	traceback := "Traceback (most recent call last):\n" + strings.Repeat(tracebackFrame, 12) + summary
-	pod = pod.DeepCopy()
-	podstatus.Exit(pod, pod.Spec.Containers[0].Name, corev1.ContainerStateTerminated{ExitCode: 1, Message: header + "\n" + summary + "\n" + traceback}, exitTime)
-	podstatus.Finish(pod, exitTime)
-
-	patch, err := json.Marshal(map[string]any{
-		"metadata": map[string]any{"annotations": map[string]any{cluster.HoldAnnotation: nil}},
-		"status":   pod.Status,
-	})
+	patch, err := exitPatch(pod, header+"\n"+summary+"\n"+traceback, exitTime)
 	if err != nil {
 		return err
 	}
+
 	_, err = env.core.CoreV1().Pods(pod.Namespace).Patch(ctx, pod.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}, "status")
 	if err != nil {
 		return fmt.Errorf("failed to update the status of pod %s: %w", pod.Name, err)
 	}
 	return nil
+}
+
+// exitPatch returns a strategic merge patch that fails a pod's container and releases the pod. It
+// has only the changes, because the cached pod can be outdated, and the API server merges pod IPs.
+func exitPatch(pod *corev1.Pod, message string, exitTime metav1.Time) ([]byte, error) {
+	failed := pod.DeepCopy()
+	podstatus.Exit(failed, pod.Spec.Containers[0].Name, corev1.ContainerStateTerminated{ExitCode: 1, Message: message}, exitTime)
+	podstatus.Finish(failed, exitTime)
+	delete(failed.Annotations, cluster.HoldAnnotation)
+
+	before, beforeErr := json.Marshal(pod)
+	after, afterErr := json.Marshal(failed)
+	if err := errors.Join(beforeErr, afterErr); err != nil {
+		return nil, err
+	}
+
+	return strategicpatch.CreateTwoWayMergePatch(before, after, corev1.Pod{})
 }
