@@ -33,7 +33,7 @@ const (
 // runLifeScenario measures TrainJobs of the bundled PyTorch runtime from creation to Complete. Each has two simulated pods
 // that are pending, run and succeed. The limit is the same JobSets, created directly.
 func (b *bench) runLifeScenario(ctx context.Context) error {
-	err := b.forEachController(ctx, fullStack(),
+	err := b.forEachController(ctx, b.fullStack(),
 		func(ctx context.Context, env *environment) error {
 			return env.measureLife(ctx, baselineName, nil)
 		},

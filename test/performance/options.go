@@ -28,6 +28,8 @@ type options struct {
 	largeJobs    int
 	large        []int
 
+	controllerManagerQPS int
+
 	limit      bool
 	quiet      time.Duration
 	clients    int
@@ -55,6 +57,8 @@ func parseOptions(args []string) (*options, error) {
 	fs.IntVar(&o.largeJobs, "large-jobs", 10, "neighbors: number of TrainJobs with thousands of tolerations")
 	fs.IntVar(&o.neighbors, "neighbors", 5000, "neighbors: number of TrainJobs to create in a burst in the noisy neighbor's namespace")
 	large := fs.String("large", "250,2000", "large: comma-separated numbers of pods, in ascending order; -n does not override it")
+	fs.IntVar(&o.controllerManagerQPS, "controller-manager-qps", 0,
+		"life, queued and large: requests per second for each controller of kube-controller-manager, whose own default is 20 (default 500)")
 	fs.DurationVar(&o.idle, "idle", 20*time.Second, "scale: how long to measure the idle controller")
 	fs.DurationVar(&o.quiet, "quiet", 1500*time.Millisecond, "period without writes after which a controller is considered idle")
 	fs.IntVar(&o.clients, "clients", 20, "number of concurrent clients that create TrainJobs")
