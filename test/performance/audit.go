@@ -10,23 +10,27 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// auditLog collects one user's requests from the API server's audit log.
+// auditLog collects the requests that match a filter from the API server's audit log.
 type auditLog struct {
 	environment *environment
-	user        string
+	filter      cluster.AuditFilter
 	next        cluster.AuditPosition
 	all         []cluster.AuditEvent
 }
 
 // newAuditLog returns an auditLog that collects all subsequent requests from user.
 func (env *environment) newAuditLog(ctx context.Context, user string) (*auditLog, error) {
+	return env.newFilteredAuditLog(ctx, cluster.AuditFilter{User: user})
+}
+
+func (env *environment) newFilteredAuditLog(ctx context.Context, filter cluster.AuditFilter) (*auditLog, error) {
 	now, err := env.cluster.AuditPosition(ctx)
-	return &auditLog{environment: env, user: user, next: now}, err
+	return &auditLog{environment: env, filter: filter, next: now}, err
 }
 
 // read collects and returns the requests made since the previous call.
 func (c *auditLog) read(ctx context.Context) ([]cluster.AuditEvent, error) {
-	fresh, next, err := c.environment.cluster.ReadAuditEvents(ctx, c.next, cluster.AuditFilter{User: c.user})
+	fresh, next, err := c.environment.cluster.ReadAuditEvents(ctx, c.next, c.filter)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +82,7 @@ func (c *auditLog) waitForNoRequests(ctx context.Context, match func(cluster.Aud
 			break
 		}
 		if time.Since(start) > settleTimeout {
-			return fmt.Errorf("%s is still sending requests after %v: %v", c.user, settleTimeout, harness.CountRequests(fresh))
+			return fmt.Errorf("requests are still being sent after %v: %v", settleTimeout, harness.CountRequests(fresh))
 		}
 		if err := sleep(ctx, c.environment.bench.options.quiet); err != nil {
 			return err

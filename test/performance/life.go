@@ -58,19 +58,12 @@ func (b *bench) runLifeScenario(ctx context.Context) error {
 
 // measureLife records the results of one run. p is nil for the limit.
 func (env *environment) measureLife(ctx context.Context, name string, p *process) error {
-	if err := env.enlargeNodes(ctx); err != nil {
-		return err
-	}
-
-	runtime, err := bundledRuntime()
+	runtime, err := env.prepareBundledRuntime(ctx, map[string]string{
+		cluster.StartAfterAnnotation: phaseDuration,
+		cluster.RunForAnnotation:     phaseDuration,
+	})
 	if err != nil {
 		return err
-	}
-	runtime.Spec = harness.WithPodAnnotation(runtime.Spec, "node", cluster.StartAfterAnnotation, phaseDuration)
-	runtime.Spec = harness.WithPodAnnotation(runtime.Spec, "node", cluster.RunForAnnotation, phaseDuration)
-	// A peer's CRDs drop the fields that it does not have.
-	if _, err := env.trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, runtime, metav1.CreateOptions{}); err != nil {
-		return fmt.Errorf("failed to create runtime %s: %w", runtime.Name, err)
 	}
 
 	namespace, err := env.newNamespace(ctx)
@@ -188,6 +181,25 @@ func (env *environment) runJobSets(ctx context.Context, runtime *trainer.Cluster
 	err = env.observer.waitForAll(ctx, "completed JobSets", jobs, jobSetCompletedAt)
 
 	return time.Since(start), err
+}
+
+// prepareBundledRuntime creates the bundled PyTorch runtime with annotations for its simulated pods,
+// and makes room for them on the nodes.
+func (env *environment) prepareBundledRuntime(ctx context.Context, annotations map[string]string) (*trainer.ClusterTrainingRuntime, error) {
+	runtime, err := bundledRuntime()
+	if err != nil {
+		return nil, err
+	}
+	for key, value := range annotations {
+		runtime.Spec = harness.WithPodAnnotation(runtime.Spec, "node", key, value)
+	}
+
+	// A peer's CRDs drop the fields that it does not have.
+	if _, err := env.trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, runtime, metav1.CreateOptions{}); err != nil {
+		return nil, fmt.Errorf("failed to create runtime %s: %w", runtime.Name, err)
+	}
+
+	return runtime, env.enlargeNodes(ctx)
 }
 
 // bundledRuntime reads the PyTorch runtime that an installation includes.

@@ -64,6 +64,7 @@ func run(ctx context.Context, o *options, out *os.File) (_ *results, err error) 
 	}
 	measure := map[string]func(context.Context) error{
 		"life":      b.runLifeScenario,
+		"queued":    b.runQueuedScenario,
 		"scale":     b.runScaleScenario,
 		"pods":      b.runPodsScenario,
 		"neighbors": b.runNeighborsScenario,

@@ -41,6 +41,10 @@ type observation struct {
 	reason   string                // reason of the terminal condition
 	// podsReady is when the last pod became ready. Only watchPodStarts sets it.
 	podsReady time.Time
+	// startedPods is the number of pods that have become ready.
+	startedPods int
+	// suspended is when the condition Suspended first was True.
+	suspended time.Time
 	// jobSetReady is when the JobSet's status first had a ready Job.
 	jobSetReady time.Time
 	// stateRunning is when status.state first was Running. A peer has no such field.
@@ -128,6 +132,7 @@ func (o *observer) onTrainJobUpdate(object any) {
 		setOnce(&n.active, s.Active > 0, now)
 		setOnce(&n.running, s.Ready > 0, now)
 	}
+	setOnce(&n.suspended, meta.IsStatusConditionTrue(job.Status.Conditions, trainer.TrainJobSuspended), now)
 	setOnce(&n.stateRunning, job.Status.State == trainer.TrainJobRunning, now)
 	for _, end := range []trainer.TrainJobState{trainer.TrainJobComplete, trainer.TrainJobFailed} {
 		c := meta.FindStatusCondition(job.Status.Conditions, string(end))
@@ -214,6 +219,7 @@ func (o *observer) latestTime(jobs []*trainer.TrainJob, at func(observation) tim
 // Accessors for the timestamps of an observation.
 func jobSetAt(n observation) time.Time                       { return n.jobSet }
 func submittedAt(n observation) time.Time                    { return n.created }
+func suspendedAt(n observation) time.Time                    { return n.suspended }
 func podsReadyAt(n observation) time.Time                    { return n.podsReady }
 func jobSetReadyAt(n observation) time.Time                  { return n.jobSetReady }
 func jobsStatusReadyAt(n observation) time.Time              { return n.running }

@@ -14,12 +14,13 @@ import (
 )
 
 // scenarios lists all scenarios in their default order.
-var scenarios = []string{"life", "scale", "pods", "neighbors", "large"}
+var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large"}
 
 // options holds the command-line options. parseOptions describes them.
 type options struct {
 	scenarios    []string
 	life         int
+	queued       int
 	scale        []int
 	idle         time.Duration
 	pods         int
@@ -50,6 +51,7 @@ func parseOptions(args []string) (*options, error) {
 	which := fs.String("scenarios", strings.Join(scenarios, ","), "comma-separated list of scenarios to run")
 	n := fs.Int("n", 0, "number of TrainJobs for all scenarios; overrides the per-scenario flags")
 	fs.IntVar(&o.life, "life", 300, "life: number of TrainJobs that run from creation to Complete")
+	fs.IntVar(&o.queued, "queued", 300, "queued: number of TrainJobs that are created suspended, and then resumed")
 	scale := fs.String("scale", "1000,10000,100000", "scale: comma-separated numbers of existing TrainJobs, in ascending order")
 	fs.IntVar(&o.pods, "pods", 10000, "pods: number of TrainJobs with 8 pods each, half of them running and half unschedulable")
 	fs.DurationVar(&o.podsDuration, "pods-for", 65*time.Second, "pods: how long to count the requests of the idle controller")
@@ -86,6 +88,7 @@ func parseOptions(args []string) (*options, error) {
 
 	if *n > 0 {
 		o.life = *n
+		o.queued = *n
 		o.scale = []int{*n}
 		o.pods = *n
 		o.neighbors = *n
@@ -137,6 +140,7 @@ func (o *options) validate() error {
 	var errs []error
 	for name, value := range map[string]float64{
 		"life":       float64(o.life),
+		"queued":     float64(o.queued),
 		"neighbors":  float64(o.neighbors),
 		"large-jobs": float64(o.largeJobs),
 		"pods":       float64(o.pods),

@@ -36,7 +36,11 @@ func (env *environment) watchPodStarts(ctx context.Context, namespace string) er
 func (o *observer) onPodStart(pod *corev1.Pod) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.entry(cache.NewObjectName(pod.Namespace, pod.Labels[jobset.JobSetNameKey])).podsReady = time.Now()
+	n := o.entry(cache.NewObjectName(pod.Namespace, pod.Labels[jobset.JobSetNameKey]))
+	n.startedPods++
+	if n.startedPods == jobNodes {
+		n.podsReady = time.Now()
+	}
 }
 
 // runningDelayShare compares the medians of the time from ready pods until the state and the JobSet show them.
