@@ -66,8 +66,8 @@ func (c *checker) completedWithDeletedJobSet(job *trainer.TrainJob, js *jobset.J
 	})
 }
 
-// checkJobsStatus checks that status.jobsStatus matches the JobSet status and the training pods, and that its counts are
-// zero once the JobSet is deleted and its pods are terminal, gone or lost.
+// checkJobsStatus checks that status.jobsStatus matches the JobSet status and the training pods, and that it counts no
+// unfinished Job once the JobSet is deleted and its pods are terminal, gone or lost.
 func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 	var statuses []jobset.ReplicatedJobStatus
 	if js != nil {
@@ -95,6 +95,16 @@ func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 			want.Succeeded = got.Succeeded // It has not succeeded, but no pod needs its quota.
 		default:
 			want.Succeeded = 1 // The JobSet omits a finished step.
+		}
+
+		// A finished TrainJob keeps the Jobs that have succeeded, which include its finished steps.
+		if job.Status.CompletionTime != nil {
+			if len(statuses) == 0 {
+				want.Succeeded = got.Succeeded
+			}
+			if steps := job.Status.FinishedSteps; steps != nil && slices.Contains(steps.ReplicatedJobs, name) {
+				want.Succeeded = 1
+			}
 		}
 
 		failedWithJob := job.Status.State == trainer.TrainJobFailed && s.Failed > 0
