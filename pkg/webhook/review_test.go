@@ -30,6 +30,7 @@ import (
 	"github.com/trainjob/controller/pkg/util/undecodable"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/fakes"
+	_ "github.com/trainjob/controller/test/util/testlog" // Keeps the logs out of the output.
 )
 
 // clusterState holds the objects in the informer caches and in the API server, which may have newer data.

@@ -14,6 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/store"
 	"github.com/trainjob/controller/test/util/builders"
+	_ "github.com/trainjob/controller/test/util/testlog" // Keeps the logs out of the output.
 )
 
 func runCommand(t *testing.T, args ...string) (string, error) {

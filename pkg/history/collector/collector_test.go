@@ -30,6 +30,7 @@ import (
 	"github.com/trainjob/controller/pkg/history/store"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/test/util/builders"
+	"github.com/trainjob/controller/test/util/testlog"
 )
 
 // fixture is a Collector with a real store. Tests call its event handlers directly. For tests against an API
@@ -66,6 +67,7 @@ func newFixture(t *testing.T) *fixture {
 			t.Error(err)
 		}
 	})
+	testlog.Capture(t)
 	f := &fixture{T: t, store: &faultyStore{Store: s}, clock: clocktesting.NewFakeClock(builders.Time(100))}
 	unreachable := &rest.Config{Host: "127.0.0.1:1"}
 	kube := kubeinformers.NewSharedInformerFactory(kubernetes.NewForConfigOrDie(unreachable), 0)

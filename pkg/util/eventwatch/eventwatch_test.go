@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes/typed/core/v1/fake"
 	clienttesting "k8s.io/client-go/testing"
+
+	_ "github.com/trainjob/controller/test/util/testlog" // Keeps the logs out of the output.
 )
 
 // runFor runs a Watcher whose requests get the results of respond. Its handler panics after each Event.

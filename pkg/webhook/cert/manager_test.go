@@ -25,6 +25,7 @@ import (
 	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/trainjob/controller/pkg/metrics"
+	_ "github.com/trainjob/controller/test/util/testlog" // Keeps the logs out of the output.
 )
 
 const (

@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/trainjob/controller/pkg/history/auth"
+	_ "github.com/trainjob/controller/test/util/testlog" // Keeps the logs out of the output.
 )
 
 // testCA signs proxy client certificates.
