@@ -16,7 +16,15 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+
+	"github.com/trainjob/controller/test/util/gitenv"
 )
+
+func TestMain(m *testing.M) {
+	utilruntime.Must(gitenv.Clear())
+	m.Run()
+}
 
 // shell runs a script in dir. In the script, "files A B" creates empty files and their directories.
 func shell(t *testing.T, dir, script string) string {

@@ -12,17 +12,20 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
+	"github.com/trainjob/controller/test/util/gitenv"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
 var env harness.Env
 
 func TestMain(m *testing.M) {
+	utilruntime.Must(gitenv.Clear())
 	harness.SetParallelism(8)
 	os.Exit(harness.MainWithSetup(m, cluster.FullStack(), &env, func(ctx context.Context) error {
 		env.Flags = []string{"-v=4"} // for TestLog
