@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/samples"
@@ -59,13 +60,44 @@ func (p *project) stacks(flags ...string) (report samples.Report, groups string)
 	return report, strings.TrimSpace(groups)
 }
 
+// fetch copies one file with the cp command, and returns its content.
+func (p *project) fetch(args ...string) string {
+	p.t.Helper()
+
+	dest := filepath.Join(p.t.TempDir(), "copy")
+	p.user.Start(p.t, slices.Concat([]string{"cp"}, args, []string{dest})...).ExpectExit(0, "Copied 1 file")
+
+	return readFile(p.t, dest)
+}
+
+func readFile(t *testing.T, elements ...string) string {
+	t.Helper()
+
+	content, err := os.ReadFile(filepath.Join(elements...))
+	harness.Must(t, err)
+
+	return string(content)
+}
+
+// testRun also tries the commands that enter a pod. Rank 1 hangs until exec has written its fault file.
 func testRun(a *acceptance) string {
 	p := newProject(a.scenario, a.runtime("torch-distributed"))
-	p.run("--processes=1", "--", "train.py", "--log", "x", "$(HOME)", "$(PET_NNODES)", "$$", "${local_rank}", "--", "").ExpectExit(0,
-		"first version in attempt 1 with 2 processes and arguments ['--log', 'x', '$(HOME)', '$(PET_NNODES)', '$$', '${local_rank}', '--', '']",
-		"Complete\n")
+	run := p.run("--processes=1", "-e", "FAULT=hang 1", "-e", "FAULT_FILE=fault",
+		"--", "train.py", "--log", "x", "$(HOME)", "$(PET_NNODES)", "$$", "${local_rank}", "--", "").WaitFor(
+		"first version in attempt 1 with 2 processes and arguments ['--log', 'x', '$(HOME)', '$(PET_NNODES)', '$$', '${local_rank}', '--', '']")
 
-	return "A directory was uploaded, and trained in 2 pods."
+	p.user.Start(p.t, "stacks", p.job).ExpectExit(0, "in load_batch")
+
+	p.user.Start(p.t, "exec", p.job, "--", "sh", "-c", "echo $((6 * 7)) > answer; cat conf/train.json").ExpectExit(0, "first version")
+	if answer := p.fetch(p.job + ":answer"); answer != "42\n" {
+		a.t.Errorf("got %q from cp, want the file that exec has written", answer)
+	}
+
+	// The TrainJob can complete, and end this command, before the command has reported its result.
+	p.user.Start(p.t, "exec", p.job, "--index=1", "--", "sh", "-c", ": > fault")
+	run.ExpectExit(0, "Complete\n")
+
+	return "A directory was uploaded, and trained in 2 pods. stacks, exec and cp have worked meanwhile."
 }
 
 func testStacks(a *acceptance) string {

@@ -63,25 +63,6 @@ func newWorkdirProject(t *testing.T, changes ...func(*scenario, *trainer.Trainin
 	return p, claim
 }
 
-// fetch copies one file with the cp command, and returns its content.
-func (p *project) fetch(args ...string) string {
-	p.t.Helper()
-
-	dest := filepath.Join(p.t.TempDir(), "copy")
-	p.user.Start(p.t, slices.Concat([]string{"cp"}, args, []string{dest})...).ExpectExit(0, "Copied 1 file")
-
-	return readFile(p.t, dest)
-}
-
-func readFile(t *testing.T, elements ...string) string {
-	t.Helper()
-
-	content, err := os.ReadFile(filepath.Join(elements...))
-	harness.Must(t, err)
-
-	return string(content)
-}
-
 func (p *project) helperPods() []corev1.Pod {
 	pods, err := env.Core.CoreV1().Pods(p.namespace).List(p.t.Context(), metav1.ListOptions{LabelSelector: "trainer.kubeflow.org/helper"})
 	harness.Must(p.t, err)

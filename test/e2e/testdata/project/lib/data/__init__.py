@@ -6,7 +6,7 @@ import time
 import torch
 
 # A test writes "FAULT RANK" to this file, or to the environment variable FAULT.
-FAULT_FILE = pathlib.Path("/shared/fault")
+FAULT_FILE = pathlib.Path(os.environ.get("FAULT_FILE", "/shared/fault"))
 
 
 def read_fault(rank):
