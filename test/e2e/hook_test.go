@@ -24,6 +24,9 @@ func TestWorkerHook(t *testing.T) {
 		{name: "StoppedProcess", run: testStoppedProcess},
 		{name: "ExceptionWithFourProcesses", run: testExceptionWithFourProcesses},
 		{name: "ExceptionInSlowPod", run: testExceptionInSlowPod},
+		{name: "ExceptionBehindPipe", run: testExceptionBehindPipe},
+		{name: "HangBeforeAnotherCommand", run: testHangBeforeAnotherCommand},
+		{name: "HandledErrorsBehindPipe", run: testHandledErrorsBehindPipe},
 		{name: "Disabled", run: testHookDisabled},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -98,6 +101,49 @@ func (r *recovery) expectException(rank int32) {
 	if message := r.getJob().Status.LastFailure.Message; !strings.Contains(message, `File "/tmp/train.py"`) {
 		r.t.Errorf("got the failure message %q, want a traceback", message)
 	}
+}
+
+// torchrunLine is the last line of the example's script.
+const torchrunLine = "exec torchrun /tmp/train.py"
+
+// expectIgnoredError checks that the TrainJob completes, with a warning that contains the given text.
+func (r *recovery) expectIgnoredError(text string) {
+	r.t.Helper()
+	status := r.waitForState(trainer.TrainJobComplete, trainingTimeout).Status
+	if status.Reason != trainer.ReasonErrorIgnored || !strings.Contains(status.Message, text) {
+		r.t.Errorf("got reason %s and message %q, want a warning that contains %q", status.Reason, status.Message, text)
+	}
+	r.t.Log(r.waitForEvent(trainer.ReasonErrorIgnored, text, "set -eo pipefail"))
+}
+
+func testExceptionBehindPipe(t *testing.T) {
+	r := newHookScenario(t, 4)
+	r.replaceInScript(torchrunLine, "torchrun /tmp/train.py 2>&1 | cat")
+	r.submitWithFault(3, raiseException)
+	r.expectIgnoredError(exceptionLine)
+}
+
+func testHangBeforeAnotherCommand(t *testing.T) {
+	r := newHookScenario(t, 2, withProgressDeadline)
+	r.replaceInScript(torchrunLine, "set +e; torchrun /tmp/train.py; echo done")
+	r.submitWithFault(1, blockForever)
+	r.expectIgnoredError("Hang at " + r.lineOf(blockForever))
+}
+
+// In testHandledErrorsBehindPipe, the first torchrun fails, and the second handles an exception.
+func testHandledErrorsBehindPipe(t *testing.T) {
+	r := newEndlessTraining(t, "torch-distributed", 2, "True")
+	r.replaceInScript(initGroup, initGroup+`
+    if "FIRST" in os.environ: raise ValueError("first try")
+    try: 1 / 0
+    except ZeroDivisionError: import traceback; traceback.print_exc()`)
+	r.replaceInScript(torchrunLine, "FIRST=1 torchrun /tmp/train.py || { sleep 5; torchrun /tmp/train.py 2>&1 | cat; }")
+	r.create()
+	if status := r.waitForState(trainer.TrainJobComplete, trainingTimeout).Status; status.Reason == trainer.ReasonErrorIgnored {
+		t.Errorf("got the warning %q, want none", status.Message)
+	}
+	r.waitForLine("[rank0]: ValueError: first try")
+	r.waitForLine("ZeroDivisionError: division by zero")
 }
 
 func testHookDisabled(t *testing.T) {
