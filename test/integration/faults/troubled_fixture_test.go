@@ -354,7 +354,8 @@ func (f troubledFixture) statusFields() []string {
 func (f troubledFixture) removeFromSchema(paths ...string) (restore func()) {
 	f.t.Helper()
 	original := f.trainJobCRD()
-	var operations []string
+	// A selectable field must be in the schema.
+	operations := []string{`{"op":"remove","path":"/spec/versions/0/selectableFields"}`}
 	for _, path := range paths {
 		operations = append(operations, fmt.Sprintf(`{"op":"remove","path":%q}`, schemaRoot+path))
 	}
