@@ -91,6 +91,11 @@ func TestStorageWithoutUnnamedFiles(t *testing.T) {
 // These file systems imitate an NFS export. Their permissions allow writes, and mqueue lacks
 // O_TMPFILE and fails every write.
 func TestStorageOnNFS(t *testing.T) {
+	// All mounts of mqueue in an IPC namespace have the same files, including those of other processes.
+	runtime.LockOSThread() // The namespace applies only to this thread, which exits with the test.
+	if err := unix.Unshare(unix.CLONE_NEWIPC); err != nil {
+		t.Skipf("cannot create an IPC namespace (requires root): %v", err)
+	}
 	for fstype, wantErr := range map[string]error{"tmpfs": nil, "mqueue": syscall.EINVAL} {
 		dir := mountTemp(t, fstype, 0, "")
 		if _, err := probeWrite(dir, &unix.Statfs_t{Type: unix.NFS_SUPER_MAGIC}); !errors.Is(err, wantErr) {
