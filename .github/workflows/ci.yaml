@@ -61,7 +61,7 @@ jobs:
     - name: Test preflight in network namespaces, which the test job cannot create
       run: |
         sudo apt-get install --yes nftables
-        CGO_ENABLED=0 go test -exec sudo -v -run TestUnreachablePod ./cmd/preflight/app | tee network.log
+        CGO_ENABLED=0 go test -exec sudo -v -run TestUnreachablePod ./cmd/preflight/app -drop-packets | tee network.log
         grep -q '^ok ' network.log && ! grep -- '--- SKIP' network.log
 
   # The test job skips these checks, because its container has no conda client.

@@ -3,6 +3,7 @@ package app
 import (
 	"bytes"
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,6 +18,8 @@ import (
 
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
+
+var dropPackets = flag.Bool("drop-packets", false, "run the tests that drop packets between network namespaces")
 
 // numPods is the number of pods in a podNetwork.
 const numPods = 4
@@ -140,6 +143,9 @@ func namedPods(reports []report.Report) (named []int, message string) {
 }
 
 func TestUnreachablePod(t *testing.T) {
+	if !*dropPackets {
+		t.Skip("waits for real network timeouts: pass -drop-packets, as make test SUITE=integration does")
+	}
 	t.Parallel()
 	// isolate drops all packets between the given pods and the others.
 	isolate := func(group ...int) func(*podNetwork) {
