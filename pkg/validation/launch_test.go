@@ -70,6 +70,7 @@ func TestCommandWarnings(t *testing.T) {
 
 		// Training cannot start.
 		{command: `[torchrun a.py]`, want: "the name of one executable"},
+		{command: `["\nlogin\t--token secret\ntorchrun a.py"]`, want: `"login …" is used`},
 		{command: `[sh, -c, torchrun, a.py]`, want: "without its arguments"},
 		{command: `[pip, install, a, "&&", torchrun, a.py]`, want: "is passed as an argument"},
 		{command: `[sh, -c, "pip install -e . && torchrun --node_rank=$RANK a.py"]`, want: "RANK is not set"},
