@@ -23,13 +23,19 @@ type tinySize struct {
 // describe returns the problem and its fix.
 func (t tinySize) describe() string {
 	// A small number probably stands for gibibytes, and a larger one for mebibytes.
-	const maxLikelyGibibytes = 256
+	// One that is larger still was written with k instead of M.
+	const (
+		maxLikelyGibibytes = 256
+		maxLikelyMebibytes = 99_999
+	)
 
 	switch milli := t.size.MilliValue(); {
 	case milli%1000 != 0:
 		return fmt.Sprintf("%s is less than 1Mi, because m means thousandths of a byte; you probably mean %dMi", &t.size, milli)
 	case t.size.Format == resource.BinarySI:
 		return fmt.Sprintf("%s is less than 1Mi; you probably mean %dMi", &t.size, max(t.size.Value()>>10, 1))
+	case t.size.Value() > maxLikelyMebibytes:
+		return fmt.Sprintf("%s is less than 1Mi; you probably mean %dMi", &t.size, t.size.Value()/1000)
 	case t.size.Value() <= maxLikelyGibibytes:
 		return fmt.Sprintf("%d is a number of bytes; you probably mean %[1]dGi", t.size.Value())
 	}

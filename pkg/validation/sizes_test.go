@@ -35,6 +35,8 @@ func TestLikelyUnit(t *testing.T) {
 		"memory: 16":             "16Gi",
 		"memory: 4096":           "4096Mi",
 		"memory: 512Ki":          "512Mi",
+		"memory: 512k":           "512Mi",
+		"memory: 1M":             "1000Mi",
 		"memory: 1n":             "1Mi",
 		"ephemeral-storage: 100": "100Gi",
 	} {
