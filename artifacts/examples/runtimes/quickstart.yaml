@@ -36,6 +36,7 @@ spec:
                 containers:
                 - name: node
                   image: registry.example.com/train:1
+                  command: [torchrun, train.py]
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}
                 volumes:
