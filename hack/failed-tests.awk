@@ -25,8 +25,9 @@ function add(name,    test) {
 }
 
 /^== [a-z]+ tests \(started/ { suite = $2; forget() }
-/^ok[ \t]/ { forget() }
-/^ *--- FAIL: / { add($3) }
+/^ok  \t/ { forget() }
+# Output without a newline can precede the result.
+match($0, /--- FAIL: [^ ]+/) { add(substr($0, RSTART + 10, RLENGTH - 10)) }
 
 # After a timeout, go test lists the tests that were running instead.
 /^panic: test timed out/ { timedOut = 1 }
