@@ -217,10 +217,10 @@ func terminate(status *corev1.ContainerStatus, state corev1.ContainerStateTermin
 	}
 
 	state.StartedAt = cmp.Or(state.StartedAt, status.State.Running.StartedAt)
-	state.Reason = cmp.Or(state.Reason, "Error")
 	if state.ExitCode == 0 {
-		state.Reason = "Completed"
+		state.Reason = cmp.Or(state.Reason, "Completed")
 	}
+	state.Reason = cmp.Or(state.Reason, "Error")
 
 	status.State = corev1.ContainerState{Terminated: &state}
 	status.Ready = false
