@@ -281,6 +281,8 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		// The runtime has asked to wait for the lost pod.
 	case len(a.interruptions()) > 0 && !restartable && status.Reason == trainer.ReasonPodInterrupted:
 		// An interruption overrides the success criteria.
+	case !restartable && status.Reason == trainer.ReasonPodInterrupted && a.anyRun(hasLostProofOfRetry):
+		c.count(limitOutdatedCause)
 	case !a.succeededAt().IsZero():
 		c.addViolationf("TrainJob %s is still %s after its Job met the success criteria", job.Name, status.State)
 	case a.isFailing() && blocker != trainer.BlockerKindPod:
@@ -292,6 +294,11 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	case len(a.interruptions()) == 0:
 		c.checkHealthyJob(job, js)
 	}
+}
+
+// hasLostProofOfRetry reports whether a step has had a disruption, and a pod that succeeded in it has been removed.
+func hasLostProofOfRetry(run *jobRun) bool {
+	return run.name != trainerJob && run.podWasRemoved && slices.ContainsFunc(run.faults(), (*podFault).isDisruption)
 }
 
 // checkBlockedStep checks a TrainJob whose attempt continues, although a lost pod keeps one of its steps from completing.

@@ -155,6 +155,24 @@ func TestInterruptedJobWaitsForLostPod(t *testing.T) {
 	})
 }
 
+// The Job counts a success that no pod shows any longer, so the controller takes it for that of the stopped pod.
+// See limitOutdatedCause.
+func TestRemovedReplacementOfInterruptedStep(t *testing.T) {
+	settings := settings{handlesSIGTERM: true, pipeline: pipeline{initializers: 1, stepRetries: 1}}
+	want := result{state: trainer.TrainJobRunning, reason: trainer.ReasonPodInterrupted}
+
+	runScript(t, settings, want, func(s *script) {
+		s.startTrainJob(1)
+		stopped := s.advanceTo(datasetJob)
+		s.inject(stopped, podEvicted)
+		s.exit(stopped, 0)
+
+		replacement := s.advanceTo(datasetJob)
+		s.exit(replacement, 0)
+		replacement.drain()
+	})
+}
+
 // The controller never sees the interrupted pod, so the Job's success stands, as it does without the suspension.
 func TestUnobservedInterruptionBeforeResume(t *testing.T) {
 	runScript(t, waitingElasticJob, completed, func(s *script) {
