@@ -42,9 +42,10 @@ type diagnosticCase struct {
 	Processes int32 `json:"processes"`
 	// Want is nil for a healthy script, which must have the same result with and without the hook.
 	Want *wantedCause `json:"want"`
-	// KnownMiss explains why the status does not locate the fault. It must still not blame another rank.
-	KnownMiss string `json:"knownMiss"`
-	// Exception explains why the case is outside of what the hook supports. Only Want.Text is checked.
+	// Limit is set if a documented limit keeps the status from locating the fault.
+	Limit *knownLimit `json:"limit"`
+	// Exception explains why the case is outside of what the hook supports, as docs/reference/worker-hook.md describes.
+	// Only Want.Text is checked.
 	Exception string `json:"exception"`
 	// Sample adds the case to the worker hook's own tests, which need no cluster.
 	Sample bool `json:"sample"`
@@ -59,7 +60,15 @@ type wantedCause struct {
 	Line string `json:"line"`
 }
 
-// The grades of a case.
+// knownLimit is a row of the table in docs/reference/worker-hook.md#the-status-shows-the-wrong-cause.
+type knownLimit struct {
+	// Shows is the grade that the case must get.
+	Shows string `json:"shows"`
+	// Race is true if the case can also be right, depending on timing.
+	Race bool `json:"race"`
+}
+
+// The grades of a case. The last two are the documented limits.
 const (
 	gradeRight     = "Right"
 	gradeMissed    = "Missed"
@@ -67,6 +76,9 @@ const (
 	gradeUnchanged = "Unchanged"
 	gradeHarmed    = "Harmed"
 	gradeException = "Exception"
+
+	gradeOnlyPeerError   = "Only a peer error"
+	gradeHangWithoutLine = "A hang without a line"
 )
 
 // TestDiagnostics checks that the status names the rank and the line of a fault in real training code, and that the worker hook
@@ -91,12 +103,26 @@ func TestDiagnostics(t *testing.T) {
 			rows[i] = fmt.Sprintf("| %s | %s | `%s` |\n", tc.Name, grade, strings.ReplaceAll(message, "`", "'"))
 			t.Logf("%s is graded %s: %s", tc.Name, grade, message)
 
-			unexpectedMiss := grade == gradeMissed && tc.KnownMiss == ""
-			if unexpectedMiss || grade == gradeWrongRank || grade == gradeHarmed {
-				t.Fail()
+			if want := tc.acceptedGrades(); !slices.Contains(want, grade) {
+				t.Errorf("got the grade %q, want one of %q", grade, want)
 			}
 		})
 	}
+}
+
+func (tc *diagnosticCase) acceptedGrades() []string {
+	switch {
+	case tc.Want == nil:
+		return []string{gradeUnchanged}
+	case tc.Exception != "":
+		return []string{gradeException}
+	case tc.Limit == nil:
+		return []string{gradeRight}
+	case tc.Limit.Race:
+		return []string{gradeRight, tc.Limit.Shows}
+	}
+
+	return []string{tc.Limit.Shows}
 }
 
 func loadDiagnosticCases(t *testing.T) []diagnosticCase {
@@ -198,6 +224,10 @@ func (tc *diagnosticCase) runFaulty(t *testing.T) (grade, message string) {
 		return gradeWrongRank, message
 	case hasRank && strings.Contains(message, wantLine) && strings.Contains(message, tc.Want.Text):
 		return gradeRight, message
+	case !blames:
+		return gradeOnlyPeerError, message
+	case hasRank && strings.Contains(message, "Hang") && !strings.Contains(message, "at train.py:"):
+		return gradeHangWithoutLine, message
 	}
 
 	return gradeMissed, message

@@ -131,7 +131,8 @@
       if rank == 3 and step == 6:
           break  # fault
   want: {rank: 3}
-  knownMiss: a process that exits with code 0 leaves no report
+  # A process that exits with code 0 leaves no report.
+  limit: {shows: Only a peer error}
 
 - name: NeverReachesInit
   source: https://github.com/pytorch/pytorch/issues/49846
@@ -510,6 +511,8 @@
       if rank == 3 and step == 3:
           fake_nccl.abort("CUDA error: an illegal memory access was encountered")  # fault
   want: {rank: 3, text: illegal memory access}
+  # If the other pod exits first, the Job can delete this one with its log.
+  limit: {shows: Only a peer error, race: true}
 
 - name: NCCLExtraCollective
   source: https://github.com/pytorch/audio/issues/3749
@@ -703,7 +706,8 @@
       completion = "a" * 60 + "!" if (rank, step) == (2, 3) else "the answer"
       reward = bool(re.match(r"^(\w+\s?)+$", completion))  # fault
   want: {rank: 2, text: Hang}
-  knownMiss: a process that holds the GIL cannot report its line
+  # A process that holds the GIL cannot report its line.
+  limit: {shows: A hang without a line}
 
 - name: TruncatedMemoryMap
   source: https://github.com/clemsgrs/slide2vec/pull/22
