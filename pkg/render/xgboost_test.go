@@ -8,11 +8,13 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -58,6 +60,9 @@ func TestXGBoostInKatibTrial(t *testing.T) {
 	}
 }
 
+// scriptTimeoutRegexp matches the timeouts in the script that waits for the tracker.
+var scriptTimeoutRegexp = regexp.MustCompile(`, 600?,`)
+
 // newXGBoostPod returns the command of the only pod in one of two replicas, which prints its index
 // and an argument.
 func newXGBoostPod(t *testing.T, replica, trackerPort, timeoutSeconds int) *exec.Cmd {
@@ -73,7 +78,7 @@ func newXGBoostPod(t *testing.T, replica, trackerPort, timeoutSeconds int) *exec
 	cmd := container.Command(t, &pod.Containers[0], annotations)
 	cmd.Env = append(cmd.Env, "DMLC_TRACKER_URI=127.0.0.1", fmt.Sprint("DMLC_TRACKER_PORT=", trackerPort))
 	for i := range cmd.Args {
-		cmd.Args[i] = strings.Replace(cmd.Args[i], "600", fmt.Sprint(timeoutSeconds), 1)
+		cmd.Args[i] = scriptTimeoutRegexp.ReplaceAllString(cmd.Args[i], fmt.Sprintf(", %d,", timeoutSeconds))
 	}
 
 	return cmd
@@ -101,7 +106,6 @@ func TestXGBoostWait(t *testing.T) {
 		env                    []string
 		waits                  bool
 	}{
-		"pod 0 does not wait":                     {replica: 0},
 		"the wait ends when the tracker listens":  {replica: 1, port: port, timeout: 86400, env: install("2.1.1"), waits: true},
 		"the command starts after the timeout":    {replica: 1, timeout: 1, waits: true},
 		"an image without Python does not wait":   {replica: 1, env: []string{"PATH=" + t.TempDir()}},
@@ -117,6 +121,32 @@ func TestXGBoostWait(t *testing.T) {
 			cmd.Env = append(cmd.Env, tc.env...)
 			if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {
 				t.Errorf("got error %v and output %q, want %q", err, got, want)
+			}
+		})
+	}
+}
+
+func TestXGBoostWaitOfFirstPod(t *testing.T) {
+	for name, tc := range map[string]struct {
+		host     string
+		timeout  int
+		timesOut bool
+	}{
+		"the wait ends although no tracker listens": {host: "127.0.0.1", timeout: 86400},
+		// This address is reserved for documentation, so it belongs to no interface.
+		"the address of another pod does not end the wait": {host: "203.0.113.1", timeout: 2, timesOut: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cmd := newXGBoostPod(t, 0, 0, tc.timeout)
+			cmd.Env = append(cmd.Env, "DMLC_TRACKER_URI="+tc.host)
+			want := fmt.Sprintf("Waiting up to %d seconds for %s to resolve to this pod\n0 a  *\n", tc.timeout, tc.host)
+
+			start := time.Now()
+			if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {
+				t.Errorf("got error %v and output %q, want %q", err, got, want)
+			}
+			if elapsed := time.Since(start); tc.timesOut && elapsed.Seconds() < float64(tc.timeout) {
+				t.Errorf("the command started after %v, want at least %d seconds", elapsed, tc.timeout)
 			}
 		})
 	}
