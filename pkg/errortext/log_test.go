@@ -166,6 +166,10 @@ Thread 0x00007f02 (most recent call first):
 			earlier: watchdog + "Watchdog caught collective operation timeout: WorkNCCL\n", message: aborted,
 			want: "Watchdog caught collective operation timeout: WorkNCCL (rank 7)",
 		},
+		"exception in a destructor after the error": {
+			earlier: "KeyError: 1\n", message: ignoredException,
+			want: "KeyError: 1",
+		},
 		"exception without the hook": {earlier: "[rank3]: KeyError: 1\n" + sibling, message: stopped, want: "KeyError: 1 (rank 3)"},
 		"sibling that ignores SIGTERM": {
 			earlier: "[rank3]: KeyError: 1\nUnable to shutdown process 9 via 15, forcefully exiting via 9\n", message: killed,

@@ -2,6 +2,28 @@ package errortext
 
 import "testing"
 
+// ignoredException is an abridged report from XGBoost 3.4, after an exception in the pod that runs the tracker.
+const ignoredException = `Exception ignored in: <function RabitTracker.__del__ at 0x7faf2f1e51c0>
+Traceback (most recent call last):
+  File "/usr/local/lib/python3.12/site-packages/xgboost/tracker.py", line 118, in __del__
+  File "/usr/local/lib/python3.12/site-packages/xgboost/_c_api.py", line 190, in _check_call
+xgboost._c_api.XGBoostError: [15:57:24] result.cc:83: [coll_c_api.cc:96|15:57:24]:
+
+- [tracker.cc:307|15:57:24]: Failed to accept connection.
+`
+
+func TestLastException(t *testing.T) {
+	for log, want := range map[string]string{
+		"KeyError: 1\n" + ignoredException: "KeyError: 1",
+		ignoredException + "KeyError: 1\n": "KeyError: 1",
+		ignoredException:                   "",
+	} {
+		if got := LastException(log); got != want {
+			t.Errorf("LastException(%q) = %q, want %q", log, got, want)
+		}
+	}
+}
+
 func TestLastError(t *testing.T) {
 	// An abridged error report from torchrun 2.13, up to the traceback of the worker that failed first.
 	const report = `Traceback (most recent call last):
@@ -37,6 +59,10 @@ Root Cause (first observed failure):
 		"signal after a handled exception": {
 			message: "OSError: retrying\n" + report + "Signal 9 (SIGKILL) received by PID 12\n======",
 			want:    "Signal 9 (SIGKILL) received by PID 12",
+		},
+		"exception in a destructor after the error": {
+			message: "KeyError: 1\n" + ignoredException,
+			want:    "KeyError: 1",
 		},
 		"only the report": {message: report + noTraceback},
 	} {
