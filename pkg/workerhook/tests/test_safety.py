@@ -122,6 +122,23 @@ class EnvironmentTest(TrainingTestCase):
         self.start(script, pods=1, prologue="")
         self.expect_success()
 
+    def test_exit_waits_for_a_thread_that_is_in_pytorch(self):
+        """Such a thread would abort the process with the same message as PyTorch's own threads, which expect_success accepts."""
+        script = """
+            import os, threading, time, torch.distributed as dist
+            called = threading.Event()
+            def is_initialized():
+                called.set()
+                time.sleep(3)
+                os.write(1, b"returned\\n")
+                return False
+            dist.is_initialized = is_initialized
+            called.wait()
+            """
+        self.start(script, pods=1, prologue="")
+        self.assertEqual(self.exit_codes(), [0], self.logs())
+        self.assertGreaterEqual(self.pods[0].log.count("returned"), 2, self.logs())
+
     def test_script_that_reuses_the_file_descriptor(self):
         script = "import os\nos.closerange(3, 100)\nfile = open('data', 'w')\nraise ValueError()"
         self.start_worker(script)
