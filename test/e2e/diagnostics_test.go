@@ -14,6 +14,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/version"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -47,6 +48,8 @@ type diagnosticCase struct {
 	// Exception explains why the case is outside of what the hook supports, as docs/reference/worker-hook.md describes.
 	// Only Want.Text is checked.
 	Exception string `json:"exception"`
+	// NeedsHangDetection marks the core cases that only check the hook's notice if PYTORCH selects a version without hang detection.
+	NeedsHangDetection bool `json:"needsHangDetection"`
 	// Sample adds the case to the worker hook's own tests, which need no cluster.
 	Sample bool `json:"sample"`
 }
@@ -94,6 +97,11 @@ func TestDiagnostics(t *testing.T) {
 	for i, tc := range cases {
 		t.Run(tc.Name, func(t *testing.T) {
 			t.Parallel()
+			if tc.NeedsHangDetection && !canDetectHangs(t) {
+				tc.expectNoHangDetection(t)
+				return
+			}
+
 			run := tc.runFaulty
 			if tc.Want == nil {
 				run = tc.runHealthy
@@ -189,6 +197,33 @@ func (tc *diagnosticCase) prepare(t *testing.T) *training {
 	}
 
 	return tr
+}
+
+// canDetectHangs reports whether the PyTorch of the tests has a flight recorder for Gloo.
+func canDetectHangs(t *testing.T) bool {
+	t.Helper()
+	selected := os.Getenv("PYTORCH")
+	if selected == "" {
+		return true
+	}
+
+	parsed, err := version.ParseGeneric(selected)
+	if err != nil {
+		t.Fatalf("failed to parse PYTORCH: %v", err)
+	}
+
+	return parsed.AtLeast(version.MajorMinor(2, 9))
+}
+
+// expectNoHangDetection asserts the limit in docs/reference/worker-hook.md#requirements: the hook logs it, and the script continues.
+func (tc *diagnosticCase) expectNoHangDetection(t *testing.T) {
+	tr := tc.prepare(t).submit()
+	tr.waitFor("the hook's notice", func() bool {
+		return slices.ContainsFunc(tr.logs.Lines(), func(line testbed.LogLine) bool {
+			return strings.Contains(line.Text, "hangs are not detected")
+		})
+	})
+	tr.waitForState(trainer.TrainJobRunning, time.Minute)
 }
 
 func (tc *diagnosticCase) runFaulty(t *testing.T) (grade, message string) {

@@ -54,6 +54,7 @@
           open("build.lock", "w").close()
           while os.path.exists("build.lock"): time.sleep(0.1)  # fault
   want: {rank: 3, text: Hang}
+  needsHangDetection: true
 
 - name: CoreEvaluatorBesideSubgroup
   source: https://github.com/pytorch/pytorch/issues/81291
@@ -65,6 +66,7 @@
           time.sleep(1)
           dist.all_reduce(torch.ones(1), group=trainers)
       dist.broadcast(model.weight.data, 0)
+  needsHangDetection: true
 
 # Plain PyTorch.
 
