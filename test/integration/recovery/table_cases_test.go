@@ -150,6 +150,8 @@ var (
 	}
 	// failuresOfThePod are the events in which the victim fails by itself.
 	failuresOfThePod = []*event{crashed, oomKilled, pressure137, rejected}
+	// explainedLate are the events whose reason the kubelet reports seconds after the victim's process has ended.
+	explainedLate = []*event{oomKilled, shutdown0, shutdown143, pressure0, pressure137}
 )
 
 func exitByItself(_ fixture, victim *corev1.Pod, e exit) {
