@@ -17,6 +17,8 @@ import (
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
 
+const eccError = "RuntimeError: CUDA error: uncorrectable ECC error encountered"
+
 var complete = builders.State(trainer.TrainJobComplete, "AllJobsCompleted", builders.Epoch)
 
 // fixture holds a Store, and a cached TrainJob whose JobSet is the first attempt.
@@ -73,6 +75,15 @@ func evicted(pod *corev1.Pod) {
 		corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: "EvictionByEvictionAPI"})
 }
 
+// stoppedWithError makes a pod print an error while it is being deleted.
+func stoppedWithError(message string) builders.PodOption {
+	return func(pod *corev1.Pod) {
+		exited(1)(pod)
+		builders.MarkTerminating(builders.Time(30))(pod)
+		pod.Status.ContainerStatuses[0].State.Terminated.Message = message
+	}
+}
+
 func label(key, value string) builders.PodOption {
 	return func(pod *corev1.Pod) { pod.Labels[key] = value }
 }
@@ -116,6 +127,15 @@ func TestAdd(t *testing.T) {
 		ct.Expect(t, "last pod", "evicted", pods[len(pods)-1].Name)
 	})
 
+	runWithFixture(t, "the errors of many stopped pods do not displace a node fault", func(t *testing.T, f *fixture) {
+		for i := range 2 * maxPerKind {
+			f.add(fmt.Sprint("p", i), stoppedWithError("KeyError: 1"))
+		}
+		f.add("faulty", stoppedWithError(eccError))
+		pods := f.store.Get(f.job)
+		ct.Expect(t, "last pod", "faulty", pods[len(pods)-1].Name)
+	})
+
 	runWithFixture(t, "limits the pods that name other JobSets", func(t *testing.T, f *fixture) {
 		for i := range 2 * maxPerTrainJob {
 			f.jobSet.UID = types.UID(fmt.Sprint("forged-", i))
@@ -142,6 +162,19 @@ func TestRelease(t *testing.T) {
 		f.add("trainer", evicted)
 		f.store.Release(f.sync())
 		f.expectPods("second")
+
+		f.job.Status.Restarts = 1
+		f.jobSet = nil
+		f.store.Release(f.sync())
+		f.expectPods()
+	})
+
+	runWithFixture(t, "keeps the node fault of a stopped pod until the attempt ends", func(t *testing.T, f *fixture) {
+		f.add("evicted", evicted)
+		f.add("faulty", stoppedWithError(eccError))
+		f.add("crashed", stoppedWithError("KeyError: 1"))
+		f.store.Release(f.sync())
+		f.expectPods("faulty")
 
 		f.job.Status.Restarts = 1
 		f.jobSet = nil

@@ -99,6 +99,7 @@ var samplePairs = []pair{
 	{first: deleted, second: oomKilled, timing: inOrder},
 	{first: crashed, second: evicted143, timing: firstReportedLate},
 	{first: gpuFailed, second: peerFailed, timing: secondClockBehind},
+	{first: evicted143, second: gpuFailed, timing: inOrder},
 	{first: raised, second: shutdown0, timing: inOrder},
 	{first: nodeLost, second: raised, timing: secondClockBehind},
 	{first: peerFailed, second: nodeLost, timing: inOrder},
