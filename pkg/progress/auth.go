@@ -108,6 +108,11 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 		return "", newForbiddenError(name, "%v", err)
 	}
 
+	// An empty cache would make a valid token fail its review, and count against its client.
+	if !a.HasSynced() {
+		return "", errUnavailable
+	}
+
 	var id identity
 	limitErr := a.reviews.Do(r, func(ctx context.Context) (failed bool) {
 		if id, err = a.review(ctx, token, namespace, name); err != nil {

@@ -51,8 +51,10 @@ type Config struct {
 	CachedPods cache.KeyGetter
 	JobSets    jobsetlisters.JobSetLister
 	Jobs       trainerinformers.TrainJobInformer
-	Client     trainerclient.TrainJobsGetter
-	Clock      clock.WithTicker
+	// HasSynced reports whether the caches of pods, JobSets and TrainJobs have synced.
+	HasSynced cache.InformerSynced
+	Client    trainerclient.TrainJobsGetter
+	Clock     clock.WithTicker
 	// Metrics is optional.
 	Metrics *metrics.ProgressServer
 	// Interval is the minimum time between progress updates for a TrainJob. Zero means DefaultInterval.

@@ -57,7 +57,7 @@ func newFixture(t *testing.T) *fixture {
 	server, err := progress.New(progress.Config{
 		TokenReviews: env.Core.AuthenticationV1().TokenReviews(), Pods: pods, JobSets: jobSets.Lister(),
 		Jobs: f.jobs.Trainer().V1alpha1().TrainJobs(), Client: env.Trainer.TrainerV1alpha1(), Clock: clock.RealClock{}, Interval: time.Second,
-		CachedPods: cachedPods.GetStore(),
+		CachedPods: cachedPods.GetStore(), HasSynced: jobSets.Informer().HasSynced,
 	})
 	if err != nil {
 		t.Fatal(err)
