@@ -162,8 +162,8 @@ func TestPreemptionDuringBackoff(t *testing.T) {
 }
 
 // Kueue gates the pods of each attempt, and assigns them to the nodes that it reserved at admission.
+// This test is not parallel, because it deletes its nodes, and with them any pod of another test that was scheduled there.
 func TestRestartWithTopologyAwareScheduling(t *testing.T) {
-	t.Parallel()
 	const rackLabel = "example.com/rack"
 	namespace := env.Namespace(t)
 	size := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1"), corev1.ResourcePods: resource.MustParse("10")}
