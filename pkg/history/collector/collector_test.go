@@ -253,6 +253,26 @@ func TestRetryAfterWriteError(t *testing.T) {
 	}
 }
 
+// The server stops before it has marked the TrainJobs that were deleted while it was down.
+func TestStopRightAfterStart(t *testing.T) {
+	f := newFixture(t)
+	f.informers = nil // Without informers, the caches are synced.
+	f.events = kubernetes.NewForConfigOrDie(&rest.Config{Host: "127.0.0.1:1"}).CoreV1().Events("")
+	job := builders.TrainJob("a")
+	f.onTrainJob(job, watch.Added)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	f.Collector.Run(ctx)
+
+	if err := f.Ready(); err != nil {
+		t.Errorf("got error %q, want no failed write", err)
+	}
+	if _, err := f.store.Record(t.Context(), job.UID); err != nil {
+		t.Errorf("the pending change was not written: %v", err)
+	}
+}
+
 func TestPendingChangesLimit(t *testing.T) {
 	f := newFixture(t)
 	f.store.writeErr = errors.New("disk full")
