@@ -69,8 +69,10 @@ func TestHistoryDurations(t *testing.T) {
 		waitForPhase(timeline.PhaseRunning)
 		env.DeleteTrainJob(t, namespace, job.Name)
 		r := server.waitForRecord(t, user, namespace, job.Name, func(r *history.Record) string {
-			if r.State != timeline.StateDeleted || slices.ContainsFunc(r.Pods, func(p corev1.Pod) bool { return p.DeletionTimestamp == nil }) {
-				return fmt.Sprintf("got state %s, want Deleted and all pods deleted", r.State)
+			// Two pods ran before the suspension, and two after it. Their records can lag behind the TrainJob's.
+			allDeleted := len(r.Pods) == 4 && !slices.ContainsFunc(r.Pods, func(p corev1.Pod) bool { return p.DeletionTimestamp == nil })
+			if r.State != timeline.StateDeleted || !allDeleted {
+				return fmt.Sprintf("got state %s and %d pods, want Deleted and four deleted pods", r.State, len(r.Pods))
 			}
 			return ""
 		})
