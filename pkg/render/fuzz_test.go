@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -36,9 +37,7 @@ func FuzzRender(f *testing.F) {
 		if err == nil {
 			for _, object := range first.All() {
 				o := object.(metav1.Object)
-				isOwned := metav1.IsControlledBy(o, job) && strings.HasPrefix(o.GetName(), job.Name)
-				isExpected := isOwned || o.GetName() == workerhook.ConfigMapName()
-				if o.GetNamespace() != job.Namespace || !isExpected {
+				if o.GetNamespace() != job.Namespace || !belongsTo(o, job) {
 					t.Errorf("%T %s/%s with owners %v does not belong to the TrainJob", o, o.GetNamespace(), o.GetName(), o.GetOwnerReferences())
 				}
 			}
@@ -48,6 +47,19 @@ func FuzzRender(f *testing.F) {
 			t.Errorf("an input was modified or shares memory with the output:\n%s", cmp.Diff(before, after))
 		}
 	})
+}
+
+// belongsTo reports whether an object has the name and the owner that Render gives to the objects of a TrainJob.
+func belongsTo(o metav1.Object, job *trainer.TrainJob) bool {
+	// A claim has the name that JobSet would give it, and no owner if the runtime retains it.
+	if _, isClaim := o.(*corev1.PersistentVolumeClaim); isClaim {
+		return strings.HasSuffix(o.GetName(), "-"+job.Name) && o.GetAnnotations()[trainer.AnnotationTrainJobUID] == string(job.UID)
+	}
+	// The TrainJobs of a namespace share the worker hook.
+	if o.GetName() == workerhook.ConfigMapName() {
+		return true
+	}
+	return metav1.IsControlledBy(o, job) && strings.HasPrefix(o.GetName(), job.Name)
 }
 
 // decodeOrSkip decodes a fuzz input, and skips the test if the input could never reach Render.
