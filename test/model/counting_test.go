@@ -270,8 +270,7 @@ func TestFailingProgramIsStopped(t *testing.T) {
 			for range 3 {
 				time.Sleep(longRun)
 				hung := s.pod(0)
-				hung.recordFault(podUnready, time.Now())
-				hung.updateStatus(setUnready)
+				s.hang(hung)
 				s.awaitNextAttempt(hung)
 			}
 		})

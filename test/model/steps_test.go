@@ -344,7 +344,7 @@ func TestStallBesideFailingSideJob(t *testing.T) {
 	runScript(t, settings{reporting: true, pipeline: pipeline{hasSideJob: true}}, want, func(s *script) {
 		s.startTrainJob(1)
 		s.loseNode(s.podOf(sideJob))
-		s.inject(s.pod(0), podUnready)
+		s.hang(s.pod(0))
 	})
 }
 
