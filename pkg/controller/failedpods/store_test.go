@@ -12,6 +12,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
@@ -178,6 +179,13 @@ func TestRelease(t *testing.T) {
 
 		f.job.Status.Restarts = 1
 		f.jobSet = nil
+		f.store.Release(f.sync())
+		f.expectPods()
+	})
+
+	runWithFixture(t, "drops the node fault of a stopped pod of an elastic TrainJob", func(t *testing.T, f *fixture) {
+		trainjob.SetElasticBounds(f.jobSet, 1, 2)
+		f.add("faulty", stoppedWithError(eccError))
 		f.store.Release(f.sync())
 		f.expectPods()
 	})
