@@ -5,6 +5,7 @@ import importlib.metadata
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import socket
@@ -20,7 +21,7 @@ PATTERNS = SOURCE.parents[1] / "errortext/error_patterns.txt"
 TORCHRUN = [sys.executable, "-m", "torch.distributed.run"]
 TIMEOUT_SECONDS = 300
 # Like many real scripts, these do not call destroy_process_group. Gloo's threads then race with the shutdown of Python.
-ABORT_AT_EXIT = "terminate called without an active exception"
+ABORT_AT_EXIT = re.compile("has finished with PyTorch.*terminate called without an active exception", re.DOTALL)
 
 # Starts one worker with the command and environment that torchrun uses.
 START_WORKER = """
@@ -40,6 +41,13 @@ dist.init_process_group("gloo", timeout=timeout)
 rank, tensor = dist.get_rank(), torch.ones(4)
 dist.all_reduce(tensor)
 print(f"started at {time.time()}")
+"""
+
+# Every script ends with these lines, which distinguish ABORT_AT_EXIT from an abort that the hook causes earlier.
+EPILOGUE = """
+import sys
+if "torch" in sys.modules:
+    print("has finished with PyTorch", flush=True)
 """
 
 
@@ -129,7 +137,7 @@ class TrainingTestCase(unittest.TestCase):
         self.start(script, pods=1, processes=1, prologue="", command=command, **options)
 
     def start(self, script, pods=2, processes=2, deadline=None, env=None, command=TORCHRUN, elastic=False, prologue=PROLOGUE):
-        self.script.write_text(prologue + textwrap.dedent(script))
+        self.script.write_text(prologue + textwrap.dedent(script) + EPILOGUE)
         self.port = self.reserve_port()
         common = {
             "PATH": os.pathsep.join([os.path.dirname(sys.executable), os.defpath]),
@@ -173,7 +181,7 @@ class TrainingTestCase(unittest.TestCase):
 
     def expect_success(self):
         exit_codes = self.exit_codes()
-        if any(exit_codes) and any(ABORT_AT_EXIT in pod.log for pod in self.pods):
+        if any(exit_codes) and any(ABORT_AT_EXIT.search(pod.log) for pod in self.pods):
             self.skipTest("PyTorch aborted the script at its exit: see docs/reference/worker-hook.md#healthy-training-fails")
         self.assertEqual(exit_codes, [0] * len(self.pods), self.logs())
 
