@@ -53,6 +53,14 @@ run_part() {
   esac
 }
 
+if [[ ! $rounds =~ ^[1-9][0-9]*$ ]]; then
+  echo "Invalid ROUNDS=$rounds: must be a positive integer, such as 3." >&2
+  exit 2
+fi
+if [[ ${SHORT:-1} != 1 ]]; then
+  echo "Invalid SHORT=$SHORT: set SHORT=1, or omit it to run all scenarios." >&2
+  exit 2
+fi
 for part; do
   if [[ " ${all_parts[*]} " != *" $part "* ]]; then
     echo "Unknown part \"$part\". Available parts: ${all_parts[*]}" >&2
