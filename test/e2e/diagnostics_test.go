@@ -217,7 +217,8 @@ func canDetectHangs(t *testing.T) bool {
 
 // expectNoHangDetection asserts the limit in docs/reference/worker-hook.md#requirements: the hook logs it, and the script continues.
 func (tc *diagnosticCase) expectNoHangDetection(t *testing.T) {
-	tr := tc.prepare(t).submit()
+	prepared := tc.prepare(t)
+	tr := followTraining(prepared.scenario, prepared.trainer).submit()
 	tr.waitFor("the hook's notice", func() bool {
 		return slices.ContainsFunc(tr.logs.Lines(), func(line testbed.LogLine) bool {
 			return strings.Contains(line.Text, "hangs are not detected")
