@@ -5,12 +5,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	batchv1 "k8s.io/api/batch/v1"
-	"k8s.io/utils/ptr"
 )
 
 func TestElasticSuccessPolicy(t *testing.T) {
 	indexes := func(list string) *batchv1.SuccessPolicy {
-		return &batchv1.SuccessPolicy{Rules: []batchv1.SuccessPolicyRule{{SucceededIndexes: ptr.To(list)}}}
+		return &batchv1.SuccessPolicy{Rules: []batchv1.SuccessPolicyRule{{SucceededIndexes: new(list)}}}
 	}
 	cases := map[string]struct {
 		runtime        string

@@ -5,7 +5,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
@@ -24,7 +23,7 @@ func preflightRuntime(targets ...trainer.EnvInjectionTarget) Runtime {
 					{Name: "WAIT", Value: "$(PET_MASTER_ADDR)"},
 					{Name: "PET_NNODES", Value: "8"},
 				}},
-				{Name: "agent", RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways)},
+				{Name: "agent", RestartPolicy: new(corev1.ContainerRestartPolicyAlways)},
 				{Name: "a-check"},
 			}
 			pod.Containers = append(pod.Containers, corev1.Container{Name: "proxy"})
@@ -76,7 +75,7 @@ func TestEnvInjectionTargets(t *testing.T) {
 		}, trainJob(), map[string][]string{
 			"node/node": petEnvVars, "node/a-check": petEnvVars, "node/z-check": untouched, "evaluator/z-check": untouched}},
 		"torchtune targets get the full environment": {[]target{{JobName: "node", ContainerNames: []string{"a-check", "node"}}},
-			trainJob(withTrainer(trainer.Trainer{Command: []string{"tune", "run"}, NumNodes: ptr.To[int32](1)})), map[string][]string{
+			trainJob(withTrainer(trainer.Trainer{Command: []string{"tune", "run"}, NumNodes: new(int32(1))})), map[string][]string{
 				"node/node": petEnvVars[:3], "node/a-check": petEnvVars, "node/z-check": untouched, "evaluator/z-check": untouched}},
 	}
 	for name, tc := range cases {

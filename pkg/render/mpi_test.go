@@ -8,7 +8,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -25,7 +24,7 @@ func mpiRuntime(change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
 }
 
 func withLauncherAsNode(spec *trainer.TrainingRuntimeSpec) {
-	spec.MLPolicy.MPI.RunLauncherAsNode = ptr.To(true)
+	spec.MLPolicy.MPI.RunLauncherAsNode = new(true)
 }
 
 func TestMPIGoldenFiles(t *testing.T) {
@@ -53,7 +52,7 @@ func TestMPITrainerOverrides(t *testing.T) {
 	memory := corev1.ResourceRequirements{Limits: corev1.ResourceList{"memory": resource.MustParse("1Gi")}}
 	user := corev1.EnvVar{Name: "USER_ENV", Value: "1"}
 	objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{
-		Image: ptr.To("mine"), Command: []string{"mpirun"}, Args: []string{"train"}, ResourcesPerNode: &memory, Env: []corev1.EnvVar{user},
+		Image: new("mine"), Command: []string{"mpirun"}, Args: []string{"train"}, ResourcesPerNode: &memory, Env: []corev1.EnvVar{user},
 	})), mpiRuntime())
 	launcher := getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0]
 	workers := getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[1]).Containers[0]
@@ -81,7 +80,7 @@ func TestMPITrainerOverrides(t *testing.T) {
 }
 
 func TestMPIWithoutWorkers(t *testing.T) {
-	job := trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)}))
+	job := trainJob(withTrainer(trainer.Trainer{NumNodes: new(int32(1))}))
 	objects := mustRender(t, job, mpiRuntime(withLauncherAsNode, func(spec *trainer.TrainingRuntimeSpec) {
 		js := &spec.Template.Spec
 		js.SuccessPolicy = &jobset.SuccessPolicy{TargetReplicatedJobs: []string{"node"}}
@@ -164,7 +163,7 @@ func withMPITrainerLabel(name string) func(*trainer.TrainingRuntimeSpec) {
 }
 
 func TestMPILauncherLookupByName(t *testing.T) {
-	job := trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](4), Image: ptr.To("mine"), Command: []string{"mpirun"}}))
+	job := trainJob(withTrainer(trainer.Trainer{NumNodes: new(int32(4)), Image: new("mine"), Command: []string{"mpirun"}}))
 	want := mustRender(t, job, mpiRuntime())
 	for name, labeled := range map[string]string{"no label": "", "label on the workers": "node"} {
 		t.Run(name, func(t *testing.T) {
@@ -191,7 +190,7 @@ func TestUnlabeledMPIRuntimeNodes(t *testing.T) {
 		"parallelism from the template": {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4)), nodes: 4, workers: 4},
 		"replicas from the template":    {runtime: mpiRuntime(withMPITrainerLabel(""), workers(3, 1)), nodes: 3, workers: 3},
 		"launcher counts as a node":     {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4), withLauncherAsNode), nodes: 5, workers: 4},
-		"numNodes from the TrainJob":    {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4)), numNodes: ptr.To[int32](6), nodes: 6, workers: 6},
+		"numNodes from the TrainJob":    {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4)), numNodes: new(int32(6)), nodes: 6, workers: 6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: tc.numNodes})), tc.runtime)

@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	"sigs.k8s.io/randfill"
 
@@ -26,10 +25,10 @@ func TestTrainerOverrides(t *testing.T) {
 		"nil trainer":   {nil, base},
 		"empty trainer": {&trainer.Trainer{}, base},
 		"image": {
-			&trainer.Trainer{Image: ptr.To("mine")},
+			&trainer.Trainer{Image: new("mine")},
 			corev1.Container{Name: "node", Image: "mine", Command: []string{"run"}, Args: []string{"--fast"}},
 		},
-		"empty image is ignored": {&trainer.Trainer{Image: ptr.To("")}, base},
+		"empty image is ignored": {&trainer.Trainer{Image: new("")}, base},
 		"command": {
 			&trainer.Trainer{Command: []string{"mine"}},
 			corev1.Container{Name: "node", Image: "runtime", Command: []string{"mine"}, Args: []string{"--fast"}},
@@ -59,7 +58,7 @@ func TestTrainerOverrides(t *testing.T) {
 }
 
 func TestTrainerEnv(t *testing.T) {
-	secret := &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{Key: "k", Optional: ptr.To(true)}}
+	secret := &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{Key: "k", Optional: new(true)}}
 	sources := []corev1.EnvVar{
 		{Name: "FIELD", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "spec.nodeName"}}},
 		{
@@ -132,7 +131,7 @@ func TestInitializers(t *testing.T) {
 		"empty initializer": {&trainer.DatasetInitializer{}, dataset.Env, dataset.EnvFrom},
 		"storageUri comes first and overrides env": {
 			&trainer.DatasetInitializer{
-				StorageURI: ptr.To("hf://a/b"),
+				StorageURI: new("hf://a/b"),
 				Env:        []corev1.EnvVar{{Name: "STORAGE_URI", Value: "x"}, {Name: "NEW", Value: "$(STORAGE_URI)"}},
 			},
 			[]corev1.EnvVar{{Name: "STORAGE_URI", Value: "hf://a/b"}, {Name: "CACHE", Value: "1"}, {Name: "NEW", Value: "$(STORAGE_URI)"}}, dataset.EnvFrom},

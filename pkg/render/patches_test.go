@@ -8,7 +8,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
@@ -27,7 +26,7 @@ func TestPodSpecPatch(t *testing.T) {
 	}
 	fromField := &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.name"}}
 	fromKey := &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{Key: "token"}}
-	gpu, spot := corev1.Toleration{Key: "gpu"}, corev1.Toleration{Key: "spot", TolerationSeconds: ptr.To[int64](5)}
+	gpu, spot := corev1.Toleration{Key: "gpu"}, corev1.Toleration{Key: "spot", TolerationSeconds: new(int64(5))}
 
 	cases := map[string]struct {
 		base  corev1.PodSpec
@@ -54,43 +53,43 @@ func TestPodSpecPatch(t *testing.T) {
 			}},
 		"serviceAccountName clears the deprecated serviceAccount field": {
 			corev1.PodSpec{ServiceAccountName: "a", DeprecatedServiceAccount: "a"},
-			trainer.PodSpecPatch{ServiceAccountName: ptr.To("b")},
+			trainer.PodSpecPatch{ServiceAccountName: new("b")},
 			corev1.PodSpec{ServiceAccountName: "b"}},
 		"termination grace period is replaced": {
-			corev1.PodSpec{TerminationGracePeriodSeconds: ptr.To[int64](30)},
-			trainer.PodSpecPatch{TerminationGracePeriodSeconds: ptr.To[int64](600)},
-			corev1.PodSpec{TerminationGracePeriodSeconds: ptr.To[int64](600)}},
+			corev1.PodSpec{TerminationGracePeriodSeconds: new(int64(30))},
+			trainer.PodSpecPatch{TerminationGracePeriodSeconds: new(int64(600))},
+			corev1.PodSpec{TerminationGracePeriodSeconds: new(int64(600))}},
 		"termination grace period can be set to zero": {
-			corev1.PodSpec{TerminationGracePeriodSeconds: ptr.To[int64](30)},
-			trainer.PodSpecPatch{TerminationGracePeriodSeconds: ptr.To[int64](0)},
-			corev1.PodSpec{TerminationGracePeriodSeconds: ptr.To[int64](0)}},
+			corev1.PodSpec{TerminationGracePeriodSeconds: new(int64(30))},
+			trainer.PodSpecPatch{TerminationGracePeriodSeconds: new(int64(0))},
+			corev1.PodSpec{TerminationGracePeriodSeconds: new(int64(0))}},
 		"termination grace period is kept if unset": {
-			corev1.PodSpec{TerminationGracePeriodSeconds: ptr.To[int64](30)},
+			corev1.PodSpec{TerminationGracePeriodSeconds: new(int64(30))},
 			trainer.PodSpecPatch{},
-			corev1.PodSpec{TerminationGracePeriodSeconds: ptr.To[int64](30)}},
+			corev1.PodSpec{TerminationGracePeriodSeconds: new(int64(30))}},
 		"a security context is merged by field": {
 			corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{
-				RunAsUser:      ptr.To[int64](1),
+				RunAsUser:      new(int64(1)),
 				SELinuxOptions: &corev1.SELinuxOptions{User: "u", Role: "r"},
 			}},
 			trainer.PodSpecPatch{
 				SecurityContext: &corev1.PodSecurityContext{
-					RunAsNonRoot:       ptr.To(true),
+					RunAsNonRoot:       new(true),
 					SELinuxOptions:     &corev1.SELinuxOptions{Role: "s"},
 					SupplementalGroups: []int64{},
 				},
 			},
 			corev1.PodSpec{
 				SecurityContext: &corev1.PodSecurityContext{
-					RunAsUser:      ptr.To[int64](1),
-					RunAsNonRoot:   ptr.To(true),
+					RunAsUser:      new(int64(1)),
+					RunAsNonRoot:   new(true),
 					SELinuxOptions: &corev1.SELinuxOptions{User: "u", Role: "s"},
 				},
 			}},
 		"a seccomp profile is replaced as a whole": {
 			corev1.PodSpec{
 				SecurityContext: &corev1.PodSecurityContext{
-					SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeLocalhost, LocalhostProfile: ptr.To("p")},
+					SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeLocalhost, LocalhostProfile: new("p")},
 				},
 			},
 			trainer.PodSpecPatch{SecurityContext: &corev1.PodSecurityContext{
@@ -101,8 +100,8 @@ func TestPodSpecPatch(t *testing.T) {
 			}}},
 		"a security context is added": {
 			corev1.PodSpec{},
-			trainer.PodSpecPatch{SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: ptr.To(true)}},
-			corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: ptr.To(true)}}},
+			trainer.PodSpecPatch{SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: new(true)}},
+			corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: new(true)}}},
 		"affinity is merged by field": {
 			corev1.PodSpec{
 				Affinity: &corev1.Affinity{
@@ -130,12 +129,12 @@ func TestPodSpecPatch(t *testing.T) {
 			corev1.PodSpec{Volumes: []corev1.Volume{{Name: "data", VolumeSource: claim("old", true)}}},
 			trainer.PodSpecPatch{
 				Volumes: []corev1.Volume{
-					{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: ptr.To(resource.MustParse("1Gi"))}}},
+					{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: new(resource.MustParse("1Gi"))}}},
 				},
 			},
 			corev1.PodSpec{
 				Volumes: []corev1.Volume{
-					{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: ptr.To(resource.MustParse("1Gi"))}}},
+					{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: new(resource.MustParse("1Gi"))}}},
 				},
 			}},
 		"environment variables follow the patch's order, so that references expand": {
@@ -158,11 +157,11 @@ func TestPodSpecPatch(t *testing.T) {
 				SecurityContext: &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"A"}, Drop: []corev1.Capability{"D"}}},
 			}),
 			patch(trainer.ContainerPatch{
-				SecurityContext: &corev1.SecurityContext{Privileged: ptr.To(false), Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"B"}}},
+				SecurityContext: &corev1.SecurityContext{Privileged: new(false), Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"B"}}},
 			}),
 			container(corev1.Container{
 				SecurityContext: &corev1.SecurityContext{
-					Privileged:   ptr.To(false),
+					Privileged:   new(false),
 					Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"B"}, Drop: []corev1.Capability{"D"}},
 				},
 			})},
@@ -265,7 +264,7 @@ func TestEmptyPatches(t *testing.T) {
 		"no pod template": template(&trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{}}),
 		"no pod spec":     template(&trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{}}}),
 		"an empty pod spec": template(&trainer.JobTemplatePatch{
-			Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: &trainer.PodSpecPatch{ServiceAccountName: ptr.To("")}}},
+			Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: &trainer.PodSpecPatch{ServiceAccountName: new("")}}},
 		}),
 	}
 	want := mustRender(t, trainJob(), torchRuntime())

@@ -3,7 +3,6 @@ package render
 import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
@@ -42,13 +41,13 @@ func (o *Objects) EnableProgressReporting(job *trainer.TrainJob, server string) 
 	volume.Projected = &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
 		{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
 			Audience:          trainjob.ProgressAudience(job.Namespace, job.Name),
-			ExpirationSeconds: ptr.To[int64](tokenLifetimeSeconds),
+			ExpirationSeconds: new(int64(tokenLifetimeSeconds)),
 			Path:              tokenFile,
 		}},
 		{ConfigMap: &corev1.ConfigMapProjection{
 			LocalObjectReference: corev1.LocalObjectReference{Name: CABundleConfigMapName(job.Name)},
 			Items:                []corev1.KeyToPath{{Key: caFile, Path: caFile}},
-			Optional:             ptr.To(true), // Progress reporting must never block a pod.
+			Optional:             new(true), // Progress reporting must never block a pod.
 		}},
 	}}
 

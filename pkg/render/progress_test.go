@@ -5,7 +5,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -67,9 +66,9 @@ func TestEnableProgressReporting(t *testing.T) {
 	want := corev1.Volume{Name: "kubeflow-trainer-token", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
 		Sources: []corev1.VolumeProjection{
 			{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
-				Audience: "trainer.kubeflow.org/v1alpha1/namespaces/research/trainjobs/bert/status", ExpirationSeconds: ptr.To[int64](3600), Path: "token"}},
+				Audience: "trainer.kubeflow.org/v1alpha1/namespaces/research/trainjobs/bert/status", ExpirationSeconds: new(int64(3600)), Path: "token"}},
 			{ConfigMap: &corev1.ConfigMapProjection{
-				LocalObjectReference: corev1.LocalObjectReference{Name: "bert-tls-config"}, Optional: ptr.To(true),
+				LocalObjectReference: corev1.LocalObjectReference{Name: "bert-tls-config"}, Optional: new(true),
 				Items: []corev1.KeyToPath{{Key: "ca.crt", Path: "ca.crt"}}}},
 		},
 	}}}

@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -123,10 +122,10 @@ func TestEncodeConfigMap(t *testing.T) {
 			Labels: map[string]string{"trainer.kubeflow.org/trainjob-name": "a"},
 			OwnerReferences: []metav1.OwnerReference{{
 				APIVersion: "trainer.kubeflow.org/v1alpha1", Kind: "TrainJob", Name: "a", UID: "a-uid",
-				Controller: ptr.To(true), BlockOwnerDeletion: ptr.To(true),
+				Controller: new(true), BlockOwnerDeletion: new(true),
 			}},
 		},
-		Immutable: ptr.To(true),
+		Immutable: new(true),
 		Data:      map[string]string{"runtime": data},
 	}, cm)
 	expectEqual(t, "second encoding", data, mustEncode(t, job, runtime).Data[DataKey])

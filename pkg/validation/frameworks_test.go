@@ -7,7 +7,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
@@ -16,7 +15,7 @@ import (
 
 func runtimeWithPolicy(policy trainer.MLPolicySource) *runtimesnapshot.Runtime {
 	return makeRuntime(builders.PlainSpec(), func(spec *trainer.TrainingRuntimeSpec) {
-		spec.MLPolicy = &trainer.MLPolicy{NumNodes: ptr.To[int32](2), MLPolicySource: policy}
+		spec.MLPolicy = &trainer.MLPolicy{NumNodes: new(int32(2)), MLPolicySource: policy}
 	})
 }
 

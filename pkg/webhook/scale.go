@@ -22,7 +22,7 @@ func defaultNumNodes(job *trainer.TrainJob, policy *trainer.MLPolicy) {
 	overrides := ptr.Deref(job.Spec.Trainer, trainer.Trainer{})
 	isElastic := policy != nil && policy.Torch != nil && policy.Torch.ElasticPolicy != nil
 	if isElastic && overrides.NumNodes == nil {
-		overrides.NumNodes = ptr.To(ptr.Deref(policy.NumNodes, 1))
+		overrides.NumNodes = new(ptr.Deref(policy.NumNodes, 1))
 		job.Spec.Trainer = &overrides
 	}
 }
@@ -52,7 +52,7 @@ func (w *trainJobWebhook) validateScale(ctx context.Context, request *admissionv
 	}
 
 	job := old.DeepCopy()
-	job.Spec.Trainer = ptr.To(ptr.Deref(job.Spec.Trainer, trainer.Trainer{}))
+	job.Spec.Trainer = new(ptr.Deref(job.Spec.Trainer, trainer.Trainer{}))
 	job.Spec.Trainer.NumNodes = &scale.Spec.Replicas
 
 	return toResponse(trainer.TrainJobKind, job, validation.ValidateUpdate(old, job, nil))

@@ -16,7 +16,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -126,7 +125,7 @@ func testElastic(t *testing.T) {
 // pod can start only after the other pods have finished and the rendezvous no longer exists.
 func testPartialQuota(t *testing.T) {
 	tr := newTraining(t, "torch-elastic")
-	tr.trainer.NumNodes = ptr.To[int32](3)
+	tr.trainer.NumNodes = new(int32(3))
 	tr.setEpochs(60)
 	env.NewQuota(t, tr.namespace, "two-pods", "pods=2")
 	tr.submit().expectComplete(2)
@@ -149,7 +148,7 @@ func testSharedMemory(t *testing.T) {
 }
 
 func testSlowCheckpoint(t *testing.T) {
-	tr := newTraining(t, "torch", func(pod *corev1.PodSpec) { pod.TerminationGracePeriodSeconds = ptr.To[int64](120) })
+	tr := newTraining(t, "torch", func(pod *corev1.PodSpec) { pod.TerminationGracePeriodSeconds = new(int64(120)) })
 	tr.runScript("slow_checkpoint.py", 1)
 	tr.submit().waitForLine("waiting for SIGTERM")
 	suspend(tr.scenario)

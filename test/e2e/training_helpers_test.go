@@ -86,7 +86,7 @@ func (tr *training) runScript(name string, nodes int32) {
 		tr.t.Fatal(err)
 	}
 	tr.trainer.Command = []string{"torchrun", "--no-python", "python", "-u", "-c", string(script)}
-	tr.trainer.NumNodes, tr.trainer.NumProcPerNode = &nodes, ptr.To[int32](1)
+	tr.trainer.NumNodes, tr.trainer.NumProcPerNode = &nodes, new(int32(1))
 }
 
 // run describes one execution of the training script, as logged by rank 0.

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/e2e/testbed"
@@ -55,7 +54,7 @@ func TestRuntimeSnapshotOnResume(t *testing.T) {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			live.Spec.MLPolicy.NumNodes = ptr.To[int32](1)
+			live.Spec.MLPolicy.NumNodes = new(int32(1))
 			live.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Image = "none:v1.0.0"
 			if _, err := runtimes.Update(s.t.Context(), live, metav1.UpdateOptions{}); err != nil {
 				s.t.Fatal(err)
@@ -104,8 +103,8 @@ func TestInitializers(t *testing.T) {
 		withTwoProcs("-steps=10", "-needs=/shared/dataset=hf://data/set,/shared/model=hf://mo/del"),
 		func(job *trainer.TrainJob) {
 			job.Spec.Initializer = &trainer.Initializer{
-				Dataset: &trainer.DatasetInitializer{StorageURI: ptr.To("hf://data/set")},
-				Model:   &trainer.ModelInitializer{StorageURI: ptr.To("hf://mo/del")},
+				Dataset: &trainer.DatasetInitializer{StorageURI: new("hf://data/set")},
+				Model:   &trainer.ModelInitializer{StorageURI: new("hf://mo/del")},
 			}
 		}).
 		then("the trainer finds the initializers' files and completes", expectComplete).

@@ -8,7 +8,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -28,7 +27,7 @@ const (
 func newRuntime(name string) *trainer.ClusterTrainingRuntime {
 	spec := builders.TorchSpec()
 	template := &spec.Template.Spec.ReplicatedJobs[0].Template
-	template.Spec.BackoffLimit = ptr.To[int32](3)
+	template.Spec.BackoffLimit = new(int32(3))
 	pod := &template.Spec.Template
 	pod.Labels = map[string]string{"app.kubernetes.io/part-of": "training", "team": name}
 	pod.Annotations = map[string]string{"cluster-autoscaler.kubernetes.io/safe-to-evict": "false"}
@@ -37,7 +36,7 @@ func newRuntime(name string) *trainer.ClusterTrainingRuntime {
 	pod.Spec.Tolerations = []corev1.Toleration{{Key: "nvidia.com/gpu", Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule}}
 	pod.Spec.Volumes = []corev1.Volume{
 		{Name: "shm", VolumeSource: corev1.VolumeSource{
-			EmptyDir: &corev1.EmptyDirVolumeSource{Medium: corev1.StorageMediumMemory, SizeLimit: ptr.To(resource.MustParse("32Gi"))},
+			EmptyDir: &corev1.EmptyDirVolumeSource{Medium: corev1.StorageMediumMemory, SizeLimit: new(resource.MustParse("32Gi"))},
 		}},
 		{Name: "data", VolumeSource: corev1.VolumeSource{
 			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: datasetClaim, ReadOnly: true},
@@ -80,10 +79,10 @@ func newTrainJob(namespace, prefix string, i int) *trainer.TrainJob {
 		Spec: trainer.TrainJobSpec{
 			RuntimeRef: trainer.RuntimeRef{Name: runtimeNames[i%len(runtimeNames)]},
 			Trainer: &trainer.Trainer{
-				Image: ptr.To(jobImage), Command: []string{"torchrun", "train.py"},
+				Image: new(jobImage), Command: []string{"torchrun", "train.py"},
 				Args:     []string{"--epochs=10", "--batch-size=256", fmt.Sprintf("--seed=%d", i)},
 				Env:      []corev1.EnvVar{{Name: "WANDB_MODE", Value: "offline"}, {Name: "LEARNING_RATE", Value: "0.0003"}},
-				NumNodes: ptr.To[int32](jobNodes),
+				NumNodes: new(int32(jobNodes)),
 				ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{
 					"nvidia.com/gpu": *resource.NewQuantity(gpusPerNode, resource.DecimalSI), corev1.ResourceMemory: resource.MustParse("512Gi"),
 				}},

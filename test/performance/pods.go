@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/cluster"
@@ -85,7 +84,7 @@ func (env *environment) createTemplateTrainJobs(ctx context.Context, s *process,
 	}
 	for _, job := range []*trainer.TrainJob{running, unschedulable} {
 		job.Spec.RuntimeRef.Name = runtime.Name
-		job.Spec.Trainer.NumNodes = ptr.To[int32](podsPerJob)
+		job.Spec.Trainer.NumNodes = new(int32(podsPerJob))
 		if err := env.createTrainJob(ctx, job); err != nil {
 			return err
 		}

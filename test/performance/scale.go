@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
@@ -82,7 +80,7 @@ func (env *environment) createJobsInPhases(ctx context.Context, s *process, jobs
 	steps := map[jobSetPhase][]*trainer.TrainJob{}
 	for i, job := range jobs {
 		if phaseDistribution[i] == phaseSuspended {
-			job.Spec.Suspend = ptr.To(true)
+			job.Spec.Suspend = new(true)
 			continue
 		}
 		started = append(started, job)

@@ -17,7 +17,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
@@ -109,7 +108,7 @@ func newChange(name string, version int, opts ...func(*history.Change)) history.
 	job.ResourceVersion = fmt.Sprint(version)
 	c := history.Change{UID: job.UID, Job: job, Summary: history.Summary{
 		UID: job.UID, Namespace: job.Namespace, Name: name, Runtime: "torch", State: trainer.TrainJobRunning, Reason: "PodsReady",
-		Nodes: 2, Progress: ptr.To[int32](40), Created: builders.Epoch, Started: builders.Time(3),
+		Nodes: 2, Progress: new(int32(40)), Created: builders.Epoch, Started: builders.Time(3),
 	}}
 	for _, m := range opts {
 		m(&c)
@@ -140,7 +139,7 @@ func TestRecordRoundTrip(t *testing.T) {
 				{Time: builders.Time(3), State: trainer.TrainJobRunning},
 			}
 			c.Logs = []history.Log{{Pod: "early", Container: "node", Text: "out of memory\n"}}
-			c.ProgressHistory = []history.ProgressPoint{{Time: builders.Time(6), Percentage: ptr.To[int32](40), Metrics: map[string]string{"loss": "0.1"}}}
+			c.ProgressHistory = []history.ProgressPoint{{Time: builders.Time(6), Percentage: new(int32(40)), Metrics: map[string]string{"loss": "0.1"}}}
 		})
 		s := openStore(t, database)
 		mustWrite(t, s, c)

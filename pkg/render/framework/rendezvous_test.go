@@ -7,7 +7,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -65,7 +64,7 @@ func TestBuildJAX(t *testing.T) {
 		"zero nodes":                           {jaxInput(withNodes(0)), env("0", "bert-node-0-0.bert:29500")},
 		"GPUs do not change the process count": {jaxInput(withNodes(5000), withGPUs("8")), env("5000", "bert-node-0-0.bert:29500")},
 		"numProcPerNode is ignored": {
-			jaxInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert:29500"),
+			jaxInput(withTrainer(trainer.Trainer{NumProcPerNode: new(int32(4))})), env("2", "bert-node-0-0.bert:29500"),
 		},
 	}
 	for name, tc := range cases {
@@ -97,7 +96,7 @@ func TestBuildXGBoost(t *testing.T) {
 		"zero nodes":                           {xgboostInput(withNodes(0), withGPUs("4")), env("0", "bert-node-0-0.bert")},
 		"worker count exceeds int32":           {xgboostInput(withNodes(2147483647), withGPUs("8")), env("17179869176", "bert-node-0-0.bert")},
 		"numProcPerNode is ignored": {
-			xgboostInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert"),
+			xgboostInput(withTrainer(trainer.Trainer{NumProcPerNode: new(int32(4))})), env("2", "bert-node-0-0.bert"),
 		},
 	}
 	for name, tc := range cases {
@@ -116,9 +115,9 @@ func TestFrameworkHostNameRequirement(t *testing.T) {
 		change func(*Input)
 		want   string
 	}{
-		"with DNS hostnames disabled": {func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} },
+		"with DNS hostnames disabled": {func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: new(false)} },
 			"spec.template.spec.network.enableDNSHostnames"},
-		"with NonIndexed completion mode": {func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.NonIndexedCompletion) },
+		"with NonIndexed completion mode": {func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = new(batchv1.NonIndexedCompletion) },
 			"spec.template.spec.replicatedJobs[node].template.spec.completionMode"},
 	}
 	for policy, makeInput := range policies {

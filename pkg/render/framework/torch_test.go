@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
@@ -17,7 +16,7 @@ func TestTorchrunSettings(t *testing.T) {
 	}
 	grace := func(seconds int64) func(*Input) {
 		return func(in *Input) {
-			in.TrainerJob.Template.Spec.Template.Spec.TerminationGracePeriodSeconds = ptr.To(seconds)
+			in.TrainerJob.Template.Spec.Template.Spec.TerminationGracePeriodSeconds = new(seconds)
 		}
 	}
 	env := func(name, value string) func(*Input) {

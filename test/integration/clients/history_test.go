@@ -14,7 +14,6 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	plugin "github.com/trainjob/controller/pkg/cli"
@@ -60,7 +59,7 @@ func waitForAccess(t *testing.T, namespace string, flags ...string) {
 // failingRuntimeSpec returns a two-node runtime whose pods exit with code 7.
 func failingRuntimeSpec() trainer.TrainingRuntimeSpec {
 	spec := harness.WithPodAnnotation(builders.TorchSpec(), "node", cluster.ExitCodeAnnotation, "7")
-	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = ptr.To[int32](0)
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = new(int32(0))
 	return spec
 }
 

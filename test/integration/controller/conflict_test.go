@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -53,10 +52,10 @@ func TestForeignConfigMapConflict(t *testing.T) {
 		},
 		"owner of another kind": func(cm *corev1.ConfigMap) {
 			cm.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Namespace", Name: "default",
-				UID: getDefaultNamespace(t).UID, Controller: ptr.To(true)}}
+				UID: getDefaultNamespace(t).UID, Controller: new(true)}}
 		},
 		"owner with the same name in another API group": func(cm *corev1.ConfigMap) {
-			cm.OwnerReferences = []metav1.OwnerReference{{APIVersion: "example.com/v1", Kind: "TrainJob", Name: "a", UID: "1", Controller: ptr.To(true)}}
+			cm.OwnerReferences = []metav1.OwnerReference{{APIVersion: "example.com/v1", Kind: "TrainJob", Name: "a", UID: "1", Controller: new(true)}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -35,7 +34,7 @@ func TestInvalidRuntimeMessageUpdate(t *testing.T) {
 	env.Create(t, newTrainJob(ns, "a"))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonRuntimeInvalid, defaultTimeout)
 	editRuntime(t, ns, "torch", func(spec *trainer.TrainingRuntimeSpec) {
-		spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)}
+		spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: new(false)}
 		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Name = "node"
 	})
 	harness.Eventually(t, defaultTimeout, func() string {
@@ -62,7 +61,7 @@ func replaceSnapshot(t *testing.T, env *harness.Env, ns, name, data string) *cor
 	old := waitForSnapshot(t, ns, name, "", defaultTimeout)
 	cm := &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Name: old.Name, Labels: old.Labels, OwnerReferences: old.OwnerReferences},
-		Immutable:  ptr.To(false),
+		Immutable:  new(false),
 		Data:       map[string]string{runtimesnapshot.DataKey: data},
 	}
 	var created *corev1.ConfigMap

@@ -8,7 +8,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -30,8 +29,8 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Command = []string{"train"}
 	env.NewRuntime(t, namespace, spec)
 
-	createQueuedTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](4)}),
-		withPodPatch(trainer.PodSpecPatch{SchedulerName: ptr.To(corev1.DefaultSchedulerName), TerminationGracePeriodSeconds: ptr.To[int64](7)}))
+	createQueuedTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(4))}),
+		withPodPatch(trainer.PodSpecPatch{SchedulerName: new(corev1.DefaultSchedulerName), TerminationGracePeriodSeconds: new(int64(7))}))
 	waitForRunningInPool(t, namespace, "a", "spot", 4)
 	if pod := env.ListActivePods(t, namespace, "a", "node")[0]; *pod.Spec.TerminationGracePeriodSeconds != 7 {
 		t.Errorf("got a grace period of %d seconds, want 7 from the patch", *pod.Spec.TerminationGracePeriodSeconds)
@@ -46,7 +45,7 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 			ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "gpus", ResourceClaimTemplateName: "t"}},
 		}),
 		"resourceClaims": withPodPatch(trainer.PodSpecPatch{
-			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpus", ResourceClaimTemplateName: ptr.To("t")}},
+			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpus", ResourceClaimTemplateName: new("t")}},
 		}),
 		"resources": withPodPatch(trainer.PodSpecPatch{Containers: []trainer.ContainerPatch{{Name: "node", Resources: limits}}}),
 	} {

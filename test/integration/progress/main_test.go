@@ -14,7 +14,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/test/util/builders"
@@ -94,7 +93,7 @@ func createChildJob(t *testing.T, js *jobset.JobSet) {
 		Name:            js.Name + "-" + rjob.Name + "-0",
 		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))},
 	}, Spec: rjob.Template.Spec}
-	job.Spec.CompletionMode = ptr.To(batchv1.IndexedCompletion)
+	job.Spec.CompletionMode = new(batchv1.IndexedCompletion)
 	job.Spec.Template.Labels = map[string]string{
 		jobset.JobSetNameKey:        js.Name,
 		jobset.JobSetUIDKey:         string(js.UID),

@@ -86,7 +86,7 @@ func TestStandbyReplicaReports(t *testing.T) {
 	lease := &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Name: "trainjob-controller"},
 		Spec: coordinationv1.LeaseSpec{
-			HolderIdentity: ptr.To("other-replica"), LeaseDurationSeconds: ptr.To[int32](3600), AcquireTime: &now, RenewTime: &now,
+			HolderIdentity: new("other-replica"), LeaseDurationSeconds: new(int32(3600)), AcquireTime: &now, RenewTime: &now,
 		},
 	}
 	if _, err := env.Core.CoordinationV1().Leases(harness.SystemNamespace).Create(t.Context(), lease, metav1.CreateOptions{}); err != nil {

@@ -20,7 +20,7 @@ func TestJobSetScalingRejection(t *testing.T) {
 	spec := harness.WithHeldPods(builders.TorchSpec())
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
 	env.NewRuntime(t, namespace, spec)
-	env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](2)}))
+	env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(2))}))
 	before := env.WaitForPods(t, namespace, "a", 2)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"trainer":{"numNodes":3}}}`)
@@ -65,7 +65,7 @@ func TestResumeAfterScaleDown(t *testing.T) {
 	spec := harness.WithHeldPods(builders.TorchSpec())
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
 	env.NewRuntime(t, namespace, spec)
-	job := env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](4)}))
+	job := env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(4))}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"suspend":true,"trainer":{"numNodes":2}}}`)
 	env.WaitForJobSet(t, job, true)

@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -65,11 +64,11 @@ func runtimeWithClaim(t *testing.T, namespace, job string) trainer.TrainingRunti
 			ObjectMeta: metav1.ObjectMeta{Name: "checkpoints"},
 			Spec: corev1.PersistentVolumeClaimSpec{
 				AccessModes:      []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany},
-				StorageClassName: ptr.To(""),
+				StorageClassName: new(""),
 				Resources:        corev1.VolumeResourceRequirements{Requests: capacity},
 			},
 		}},
-		RetentionPolicy: &jobset.VolumeRetentionPolicy{WhenDeleted: ptr.To(jobset.RetentionPolicyDelete)},
+		RetentionPolicy: &jobset.VolumeRetentionPolicy{WhenDeleted: new(jobset.RetentionPolicyDelete)},
 	}}
 	return spec
 }
@@ -97,7 +96,7 @@ func TestRuntimePatchUpdatePropagatesToPods(t *testing.T) {
 		}
 		env.UpdateTrainJob(t, namespace, "a", func(job *trainer.TrainJob) {
 			job.Spec.RuntimePatches = []trainer.RuntimePatch{nodeSelectorPatch("example.com/m", round.selector)}
-			job.Spec.Suspend = ptr.To(false)
+			job.Spec.Suspend = new(false)
 		})
 		env.WaitForJobSet(t, job, false)
 		for _, pod := range env.WaitForPods(t, namespace, "a", 2) {

@@ -7,7 +7,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -72,7 +71,7 @@ func TestRuntimeWithoutTrainerLabel(t *testing.T) {
 	spec := harness.WithHeldPods(builders.TorchSpec())
 	node := &spec.Template.Spec.ReplicatedJobs[0]
 	node.Template.Labels = nil
-	node.Template.Spec.Parallelism, node.Template.Spec.Completions = ptr.To[int32](2), ptr.To[int32](2)
+	node.Template.Spec.Parallelism, node.Template.Spec.Completions = new(int32(2)), new(int32(2))
 	env.NewRuntime(t, namespace, spec)
 	env.NewTrainJob(t, namespace, "a")
 	for _, pod := range env.WaitForPods(t, namespace, "a", 2) {
@@ -89,7 +88,7 @@ func TestRuntimeWithoutTrainerLabel(t *testing.T) {
 	env.WaitForPods(t, namespace, "a", 2)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 
-	env.NewTrainJob(t, namespace, "b", builders.Trainer(trainer.Trainer{Image: ptr.To("trainer:2")}))
+	env.NewTrainJob(t, namespace, "b", builders.Trainer(trainer.Trainer{Image: new("trainer:2")}))
 	pending := env.WaitForState(t, namespace, "b", trainer.TrainJobPending, trainer.ReasonRuntimeInvalid, harness.Timeout)
 	if !strings.Contains(pending.Status.Message, "trainer.kubeflow.org/trainjob-ancestor-step") {
 		t.Errorf("got message %q, want it to mention the trainjob-ancestor-step label", pending.Status.Message)

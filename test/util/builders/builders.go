@@ -32,8 +32,8 @@ func TrainJob(name string, opts ...TrainJobOption) *trainer.TrainJob {
 		ObjectMeta: objectMeta(Namespace, name),
 		Spec: trainer.TrainJobSpec{
 			RuntimeRef: runtimeRef(trainer.ClusterTrainingRuntimeKind, "torch"),
-			Suspend:    ptr.To(false),
-			ManagedBy:  ptr.To(trainer.ManagedByTrainJobController),
+			Suspend:    new(false),
+			ManagedBy:  new(trainer.ManagedByTrainJobController),
 		},
 	}, opts)
 }
@@ -166,14 +166,14 @@ func JobSet(job *trainer.TrainJob, opts ...JobSetOption) *jobset.JobSet {
 	return applyOptions(&jobset.JobSet{
 		TypeMeta:   metav1.TypeMeta{APIVersion: jobset.GroupVersion.String(), Kind: "JobSet"},
 		ObjectMeta: meta,
-		Spec:       jobset.JobSetSpec{Suspend: ptr.To(ptr.Deref(job.Spec.Suspend, false))},
+		Spec:       jobset.JobSetSpec{Suspend: new(ptr.Deref(job.Spec.Suspend, false))},
 	}, opts)
 }
 
 // RequestSuspend sets the JobSet's spec.suspend to true without the Suspended condition, as if the JobSet
 // controller had not suspended the Jobs yet.
 func RequestSuspend() JobSetOption {
-	return func(js *jobset.JobSet) { js.Spec.Suspend = ptr.To(true) }
+	return func(js *jobset.JobSet) { js.Spec.Suspend = new(true) }
 }
 
 // JobSetSuspended sets the JobSet's spec.suspend and the matching Suspended condition, as if the JobSet
@@ -246,5 +246,5 @@ func objectMeta(namespace, name string) metav1.ObjectMeta {
 }
 
 func runtimeRef(kind, name string) trainer.RuntimeRef {
-	return trainer.RuntimeRef{Name: name, APIGroup: ptr.To(trainer.GroupName), Kind: ptr.To(kind)}
+	return trainer.RuntimeRef{Name: name, APIGroup: new(trainer.GroupName), Kind: new(kind)}
 }

@@ -6,7 +6,6 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -22,7 +21,7 @@ func PlainSpec() trainer.TrainingRuntimeSpec {
 func TorchSpec() trainer.TrainingRuntimeSpec {
 	spec := PlainSpec()
 	spec.MLPolicy = &trainer.MLPolicy{
-		NumNodes:       ptr.To[int32](2),
+		NumNodes:       new(int32(2)),
 		MLPolicySource: trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{}},
 	}
 	return spec
@@ -53,12 +52,12 @@ func MPISpec() trainer.TrainingRuntimeSpec {
 	workers := ReplicatedJob("node", "", "node")
 	workers.Template.Spec.Template.Spec.Containers[0].Command = []string{"/usr/sbin/sshd", "-De"}
 	return newRuntimeSpec(&trainer.MLPolicy{
-		NumNodes: ptr.To[int32](2),
+		NumNodes: new(int32(2)),
 		MLPolicySource: trainer.MLPolicySource{MPI: &trainer.MPIMLPolicySource{
-			NumProcPerNode:    ptr.To[int32](1),
-			MPIImplementation: ptr.To(trainer.MPIImplementationOpenMPI),
-			SSHAuthMountPath:  ptr.To("/root/.ssh"),
-			RunLauncherAsNode: ptr.To(false),
+			NumProcPerNode:    new(int32(1)),
+			MPIImplementation: new(trainer.MPIImplementationOpenMPI),
+			SSHAuthMountPath:  new("/root/.ssh"),
+			RunLauncherAsNode: new(false),
 		}},
 	}, ReplicatedJob("launcher", trainer.StepTrainer, "node"), workers)
 }

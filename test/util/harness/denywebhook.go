@@ -14,7 +14,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 )
 
 // DenyWebhook simulates a third-party admission webhook that denies create requests. Its responses have a message
@@ -45,7 +44,7 @@ func (e *Env) Deny(t *testing.T, namespace, group, resource, message string) *De
 	configuration := &admission.ValidatingWebhookConfiguration{
 		ObjectMeta: metav1.ObjectMeta{Name: "deny-" + resource + "-in-" + namespace},
 		Webhooks: []admission.ValidatingWebhook{{
-			Name: "deny.example.com", AdmissionReviewVersions: []string{"v1"}, SideEffects: ptr.To(admission.SideEffectClassNone),
+			Name: "deny.example.com", AdmissionReviewVersions: []string{"v1"}, SideEffects: new(admission.SideEffectClassNone),
 			ClientConfig: admission.WebhookClientConfig{
 				URL: &server.URL, CABundle: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
 			},

@@ -13,7 +13,6 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
-	"k8s.io/utils/ptr"
 
 	"github.com/trainjob/controller/test/util/cluster"
 )
@@ -50,7 +49,7 @@ func WriteControllerKubeconfig(ctx context.Context, c *cluster.Cluster, path str
 		return "", err
 	}
 	// The token is never refreshed, so it must remain valid for the duration of the longest test suite.
-	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: ptr.To[int64](24 * 60 * 60)}}
+	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: new(int64(24 * 60 * 60))}}
 	token, err := client.CoreV1().ServiceAccounts(SystemNamespace).CreateToken(ctx, ServiceAccount, request, metav1.CreateOptions{})
 	if err != nil {
 		return "", fmt.Errorf("failed to request token for ServiceAccount %s: %w", ServiceAccount, err)

@@ -15,7 +15,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -109,7 +108,7 @@ func (e *Env) RedirectWebhooks(ctx context.Context, address string) error {
 const webhookConfigurationName = "trainjob-controller"
 
 func withURL(config admissionregistrationv1.WebhookClientConfig, address string) admissionregistrationv1.WebhookClientConfig {
-	return admissionregistrationv1.WebhookClientConfig{URL: ptr.To("https://" + address + *config.Service.Path)}
+	return admissionregistrationv1.WebhookClientConfig{URL: new("https://" + address + *config.Service.Path)}
 }
 
 func unmarshalFileStrict(file string, into any) error {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -16,7 +15,7 @@ func TestRerunOmitsGeneratedFields(t *testing.T) {
 	old := builders.TrainJob("bert", builders.Deadline(60), builders.Suspend(true),
 		builders.State(trainer.TrainJobFailed, "DeadlineExceeded", builders.Time(5)),
 		builders.Patches(trainer.RuntimePatch{Manager: trainer.ManagerKueue},
-			trainer.RuntimePatch{Manager: "example.com/me", Time: ptr.To(metav1.NewTime(builders.Time(1)))}))
+			trainer.RuntimePatch{Manager: "example.com/me", Time: new(metav1.NewTime(builders.Time(1)))}))
 	old.Labels = map[string]string{"team": "a"}
 	old.Annotations = map[string]string{"kubectl.kubernetes.io/last-applied-configuration": "{}", "note": "b"}
 	old.OwnerReferences = []metav1.OwnerReference{{Name: "workflow"}}
