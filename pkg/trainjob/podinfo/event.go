@@ -1,0 +1,78 @@
+package podinfo
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+// Event holds the fields of an Event that the controller caches.
+type Event struct {
+	Namespace string
+	Name      string
+
+	// ObjectKind, ObjectName and ObjectUID identify the involved object.
+	ObjectKind string
+	ObjectName string
+	ObjectUID  types.UID
+	Reason     string
+	Message    string
+	// Time is when the Event last occurred.
+	Time time.Time
+}
+
+// podEventReasons are the reasons of the Events with which Kubernetes reports that it cannot prepare a pod.
+var podEventReasons = []string{
+	"FailedResourceClaimCreation", "FailedPrepareDynamicResources",
+	"FailedAttachVolume", "FailedMount", "FailedMapVolume", "FileSystemResizeFailed",
+	"FailedCreatePodSandBox", "FailedPodSandBoxStatus", "FailedCreatePodContainer", "NetworkNotReady", "FailedValidation",
+}
+
+// isBlockerEvent reports whether an Event can explain why pods do not start. Field selectors cannot
+// express this.
+func isBlockerEvent(event *corev1.Event) bool {
+	switch event.InvolvedObject.Kind {
+	case "Pod":
+		return slices.Contains(podEventReasons, event.Reason)
+	case "Job":
+		return event.Reason == "FailedCreate"
+	case "JobSet":
+		return strings.HasSuffix(event.Reason, "CreationFailed")
+	}
+	return false
+}
+
+// FromEvent extracts the fields to cache from an Event. It returns nil if the Event cannot explain
+// why pods do not start.
+func FromEvent(event *corev1.Event) *Event {
+	if !isBlockerEvent(event) {
+		return nil
+	}
+
+	return &Event{
+		Namespace:  intern(event.Namespace),
+		Name:       textutil.Truncate(event.Name, maxName),
+		ObjectKind: event.InvolvedObject.Kind,
+		ObjectName: textutil.Truncate(event.InvolvedObject.Name, maxName),
+		ObjectUID:  types.UID(textutil.Truncate(string(event.InvolvedObject.UID), maxName)),
+		Reason:     textutil.Truncate(event.Reason, maxName),
+		Message:    textutil.TruncateMiddle(event.Message),
+		Time:       EventTime(event).Time,
+	}
+}
+
+// EventTime returns when an Event last occurred, regardless of which events API recorded it. The result
+// is never before the Event's creation, because the reporter's clock may be behind.
+func EventTime(e *corev1.Event) metav1.Time {
+	times := []time.Time{e.CreationTimestamp.Time, e.LastTimestamp.Time, e.EventTime.Time}
+	if e.Series != nil {
+		times = append(times, e.Series.LastObservedTime.Time)
+	}
+	return metav1.NewTime(slices.MaxFunc(times, time.Time.Compare))
+}

@@ -1,0 +1,40 @@
+package podinfo
+
+import (
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+func TestFromEvent(t *testing.T) {
+	micro := func(second int) metav1.MicroTime { return metav1.NewMicroTime(builders.Time(second)) }
+	for name, event := range map[string]*corev1.Event{
+		"core API":   {FirstTimestamp: metav1.NewTime(builders.Time(1)), LastTimestamp: metav1.NewTime(builders.Time(7))},
+		"events API": {EventTime: micro(7)},
+		"series":     {EventTime: micro(1), Series: &corev1.EventSeries{LastObservedTime: micro(7)}},
+		"clock skew": {EventTime: micro(1), ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.Time(7))}},
+	} {
+		event.Message, event.Reason = strings.Repeat("x", 10000), strings.Repeat("x", 10000)+"CreationFailed"
+		event.InvolvedObject.Kind = "JobSet"
+		event.Name = event.Reason
+		got := FromEvent(event)
+		expectEqual(t, name+" time", builders.Time(7), got.Time)
+		expectEqual(t, name+" is bounded", true, len(got.Message) < 1000 && len(got.Reason) < 1000 && len(got.Name) < 1000)
+	}
+}
+
+func TestFromEventSelectsBlockers(t *testing.T) {
+	for name, want := range map[string]bool{
+		"Job FailedCreate":         true,
+		"Job BackoffLimitExceeded": false,
+		"ReplicaSet FailedCreate":  false,
+	} {
+		kind, reason, _ := strings.Cut(name, " ")
+		event := &corev1.Event{InvolvedObject: corev1.ObjectReference{Kind: kind}, Reason: reason}
+		expectEqual(t, name, want, FromEvent(event) != nil)
+	}
+}
