@@ -1,12 +1,15 @@
 package recovery_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/pending"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
@@ -117,4 +120,91 @@ func TestPeerWithoutItsVolume(t *testing.T) {
 			expect(t, "recorded cause", tc.want, w.job.Status.Attempts[0].Message)
 		})
 	}
+}
+
+func TestWaitingPodTakesTheNodeOfItsPeer(t *testing.T) {
+	startedAt := func(second int) []option {
+		return with(secondAttempt, pod("p0", timedOut), recorded(901), jobFailing(902),
+			pod("p1", deleted(902), exited(143, 903), ranSince(second)), removed("p1"), recorded(903), failedAt(902))
+	}
+	runCases(t, map[string]testCase{
+		"it ran all along":  {now: 904, opts: startedAt(5), want: "Restart Error/PeerFailed p0 counted"},
+		"it starts at once": {now: 904, opts: startedAt(900), want: "Restart SuspectedDisruption/PodNotStarted p1"},
+		"it only started a little later than a pod that crashes": {
+			now: 80,
+			opts: with(secondAttempt, pod("p0", exited(1, 75), ranSince(5)), jobFailing(76),
+				pod("p1", deleted(76), exited(143, 77), ranSince(47)), failedAt(76)),
+			want: "Restart Error/Error p0 counted",
+		},
+		"its clock is behind": {now: 904, opts: startedAt(895), want: "Restart SuspectedDisruption/PodNotStarted p1"},
+	})
+}
+
+func TestReplacementIsNoMissingPeer(t *testing.T) {
+	const counted = "Restart Error/Error p0 counted"
+	crash := func(name string) option { return pod(name, exited(1, 95), ranSince(5)) }
+	withoutIndexes := func(w *world) {
+		for _, pod := range slices.Concat(w.pods, w.watched) {
+			pod.Annotations = nil
+		}
+	}
+	// The controller sees the pods before their Job fails.
+	endsAfter := func(opts ...option) []option {
+		return slices.Concat(with(secondAttempt), opts, with(recorded(105), failedAt(200)))
+	}
+
+	runCases(t, map[string]testCase{
+		"both pods are replaced": {
+			now:  205,
+			opts: endsAfter(crash("p0"), crash("p1"), pod("p0b", unscheduled), pod("p1b", unscheduled)),
+			want: counted,
+		},
+		"the failing Job deletes a replacement that has just started": {
+			now:  205,
+			opts: endsAfter(crash("p0"), crash("p1"), pod("p1b", deleted(104), exited(143, 105), ranSince(103))),
+			want: counted,
+		},
+		"another index has never started": {
+			now:  205,
+			opts: endsAfter(crash("p0"), pod("p0b", unscheduled), pod("p1", unscheduled)),
+			want: "Restart SuspectedDisruption/PodNotStarted p1",
+		},
+		"the Job has no indexes": {
+			now:  205,
+			opts: endsAfter(crash("p0"), pod("p0b", unscheduled), withoutIndexes),
+			want: counted,
+		},
+		"the Job has no indexes, and replaces no pods": {
+			now:  205,
+			opts: endsAfter(withoutRetries, crash("p0"), pod("p1", unscheduled), withoutIndexes),
+			want: "Restart SuspectedDisruption/PodNotStarted p1",
+		},
+	})
+}
+
+func TestPodCannotBeCreated(t *testing.T) {
+	const waits = "Restart SuspectedDisruption/PodNotStarted"
+	atToleranceLimit := withRecoveryStatus(trainer.RecoveryStatus{ToleratedFailures: 16})
+	failedPods := func(n int32) option {
+		return editJob("node", func(job *batchv1.Job) { job.Status = batchv1.JobStatus{Failed: n} })
+	}
+	alone := func(opts ...option) []option { return append(opts, removed("p1"), unwatched, failedAt(901)) }
+
+	runCases(t, map[string]testCase{
+		"the TrainJob has trained before": {
+			now: 905, opts: alone(secondAttempt, atToleranceLimit, failedPods(1), pod("p0", timedOut)), want: waits, rule: "PodNotStarted",
+		},
+		"the TrainJob has never been Running": {
+			now: 905, opts: alone(neverReady, failedPods(1), pod("p0", timedOut)), want: waits, rule: "SuspectedDisruption",
+		},
+		"an exception still counts": {
+			now: 905, opts: alone(secondAttempt, failedPods(1), pod("p0", raised(900, 900), ranSince(5))), want: "Restart Error/Error p0 counted",
+		},
+		"the pod is missing only because the failing Job has deleted it": {
+			now: 905, opts: alone(secondAttempt, failedPods(2), pod("p0", timedOut)), want: "Restart Error/PeerFailed p0 counted",
+		},
+		"the Job has not counted the pod yet": {
+			now: 905, opts: with(secondAttempt, failedPods(1), pod("p0", timedOut)), want: "None Error/PeerFailed p0",
+		},
+	})
 }

@@ -1,0 +1,69 @@
+package recovery_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+func TestAvoidedNodes(t *testing.T) {
+	var state trainer.RecoveryStatus
+	for _, step := range []struct {
+		name     string
+		node     string
+		failure  builders.PodOption
+		avoided  string
+		excluded string
+	}{
+		{name: "an eviction", node: "a", failure: evicted(5)},
+		{name: "a peer error", node: "a", failure: lostPeer(5)},
+		{name: "a rejection", node: "a", failure: rejected, avoided: "a"},
+		{name: "a start error", node: "b", failure: cannotStart, avoided: "ab"},
+		{name: "a crash", node: "c", failure: exited(1, 5), avoided: "abc"},
+		{name: "the first fault of an avoided node", node: "b", failure: failedWith(eccError, 5), avoided: "acb"},
+		{name: "a preflight result", node: "d", failure: preflightExit(21, "Unknown"), avoided: "cbd"},
+		{name: "a second fault", node: "b", failure: rejected, avoided: "acd", excluded: "b"},
+		{name: "a second fault of a node that is no longer avoided", node: "a", failure: rejected, avoided: "cd", excluded: "ba"},
+		{name: "a fault that preflight found", node: "e", failure: preflightExit(21, "Node"), avoided: "cd", excluded: "bae"},
+		{name: "a lost pod", node: "f", failure: deleted(7), avoided: "cdf", excluded: "bae"},
+	} {
+		onNode := func(pod *corev1.Pod) { pod.Spec.NodeName = step.node }
+		w := newWorld(withRecoveryStatus(state), pod("p0", lostPeer(6)), pod("p1", step.failure, onNode),
+			jobFailing(6), jobSetFinished(jobset.JobSetFailed))
+		state = *w.decide(100).Recovery
+
+		avoided := strings.Join(trainjob.AvoidedNodes(&state), "")
+		excluded := strings.Join(trainjob.ExcludedNodes(&state), "")
+		expect(t, "avoided nodes after "+step.name, step.avoided, avoided)
+		expect(t, "excluded nodes after "+step.name, step.excluded, excluded)
+	}
+}
+
+func TestExcludedNodes(t *testing.T) {
+	excluded := func(name string) trainer.AvoidedNode {
+		return trainer.AvoidedNode{Name: name, Reason: "CheckFailed", Faulty: true, Excluded: true}
+	}
+	var full []trainer.AvoidedNode
+	for i := range 64 {
+		full = append(full, excluded(fmt.Sprint("n", i)))
+	}
+	faults := with(status(func(s *trainer.TrainJobStatus) { s.Resources.NumNodes = new(int32(3)) }),
+		pod("p1", preflightExit(21, "Node")), pod("p2", preflightExit(21, "Node")), failedAt(6))
+	faulty := []trainer.AvoidedNode{excluded("node-p1"), excluded("node-p2")}
+	expect(t, "nodes", faulty, newWorld(faults...).decide(9).Recovery.Nodes)
+
+	w := newWorld(append(faults, withRecoveryStatus(trainer.RecoveryStatus{Nodes: full}))...)
+	expect(t, "nodes when the list is full", append(full[2:], faulty...), w.decide(9).Recovery.Nodes)
+
+	w = newWorld(neverReady, withRecoveryStatus(trainer.RecoveryStatus{Nodes: faulty}), pod("p1", builders.MarkUnschedulable("no nodes")))
+	afterTimeout := w.decide(600).Recovery
+	expect(t, "excluded nodes after a scheduling timeout", nil, trainjob.ExcludedNodes(afterTimeout))
+	expect(t, "avoided nodes after a scheduling timeout", []string{"node-p1", "node-p2"}, trainjob.AvoidedNodes(afterTimeout))
+}
