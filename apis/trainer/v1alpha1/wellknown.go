@@ -13,8 +13,8 @@ const (
 	// LabelAncestorStep is the Job template label that specifies which TrainJob step a replicated job runs.
 	LabelAncestorStep = "trainer.kubeflow.org/trainjob-ancestor-step"
 
-	// LabelTrainJobName holds the TrainJob's name on every object that the controller creates. The ConfigMap
-	// informer uses it as a label selector.
+	// LabelTrainJobName holds the TrainJob's name on the objects that the controller creates for it, except for
+	// the saved logs. The ConfigMap informer uses it as a label selector.
 	LabelTrainJobName = "trainer.kubeflow.org/trainjob-name"
 
 	// LabelAttempt holds the attempt number, starting at 1, on the JobSet, Jobs and pods of a TrainJob with a backoffLimit.

@@ -13,7 +13,8 @@ type JobStatusApplyConfiguration struct {
 	Name *string `json:"name,omitempty"`
 	// ready is the number of Jobs whose pods are all ready or completed.
 	Ready *int32 `json:"ready,omitempty"`
-	// succeeded is the number of Jobs that completed.
+	// succeeded is the number of Jobs that completed. In a Kueue queue, a TrainJob with a backoffLimit counts them as ready
+	// instead until it finishes, so that it keeps their quota.
 	Succeeded *int32 `json:"succeeded,omitempty"`
 	// failed is the number of Jobs that failed.
 	Failed *int32 `json:"failed,omitempty"`

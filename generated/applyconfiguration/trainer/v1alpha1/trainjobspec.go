@@ -41,8 +41,8 @@ type TrainJobSpecApplyConfiguration struct {
 	// collective. Defaults to the value in the runtime's runPolicy; if neither is set, a stalled TrainJob is not stopped.
 	// The field is immutable.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
-	// backoffLimit is the number of counted failures after which the controller restarts all pods. The next counted failure
-	// fails the TrainJob. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
+	// backoffLimit is the number of retries before the TrainJob fails. Each counted failure uses one retry, and restarts all
+	// pods. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
 	// the value in the runtime's runPolicy; if neither is set, only the runtime's Job and JobSet policies apply. If a limit
 	// is in effect, it can be changed until the TrainJob finishes, but it cannot be added or removed. It cannot be combined
 	// with a JobSet failurePolicy.
