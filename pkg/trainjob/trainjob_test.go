@@ -90,24 +90,23 @@ func TestTimeInState(t *testing.T) {
 func TestOwnership(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change  func(*metav1.OwnerReference)
-		want    Ownership
+		want    bool
 		message string
 	}{
-		"this TrainJob":       {func(*metav1.OwnerReference) {}, Owned, ""},
-		"another API version": {func(r *metav1.OwnerReference) { r.APIVersion = "trainer.kubeflow.org/v1" }, Owned, ""},
-		"an older TrainJob": {func(r *metav1.OwnerReference) { r.UID = "older" }, OwnedByDeletedTrainJob,
-			"belongs to a deleted TrainJob"},
-		"another TrainJob":   {func(r *metav1.OwnerReference) { r.Name, r.UID = "b", "b" }, NotOwned, "already exists"},
-		"another group":      {func(r *metav1.OwnerReference) { r.APIVersion = "example.com/v1" }, NotOwned, "already exists"},
-		"not the controller": {func(r *metav1.OwnerReference) { r.Controller = nil }, NotOwned, "already exists"},
+		"this TrainJob":       {func(*metav1.OwnerReference) {}, true, ""},
+		"another API version": {func(r *metav1.OwnerReference) { r.APIVersion = "trainer.kubeflow.org/v1" }, true, ""},
+		"an older TrainJob":   {func(r *metav1.OwnerReference) { r.UID = "older" }, false, "belongs to a deleted TrainJob"},
+		"another TrainJob":    {func(r *metav1.OwnerReference) { r.Name, r.UID = "b", "b" }, false, "already exists"},
+		"another group":       {func(r *metav1.OwnerReference) { r.APIVersion = "example.com/v1" }, false, "already exists"},
+		"not the controller":  {func(r *metav1.OwnerReference) { r.Controller = nil }, false, "already exists"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			object := &metav1.ObjectMeta{Name: "x", OwnerReferences: []metav1.OwnerReference{OwnerReference(newJob())}}
 			tc.change(&object.OwnerReferences[0])
-			expectEqual(t, "ownership", tc.want, GetOwnership(newJob(), object))
+			expectEqual(t, "ownership", tc.want, Controls(newJob(), object))
 			err := CheckOwner(newJob(), "JobSet", object, "Conflict")
 			blocked, ok := errors.AsType[*ReasonError](err)
-			if ok != (tc.want != Owned) || (ok && (blocked.Reason != "Conflict" || !strings.HasPrefix(err.Error(), `JobSet "x" `+tc.message))) {
+			if ok == tc.want || (ok && (blocked.Reason != "Conflict" || !strings.HasPrefix(err.Error(), `JobSet "x" `+tc.message))) {
 				t.Errorf("CheckOwner() = %#v, want a Conflict error only if the object is not owned", err)
 			}
 		})
