@@ -28,7 +28,7 @@ func TestJobSetIsLate(t *testing.T) {
 	}
 	sync := func(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, second int) {
 		var observed jobstatus.Observed
-		controller.ObserveAttempt(recovery.Input{Job: job, JobSet: js, Children: children, Now: builders.Time(second)}, &observed)
+		controller.ObserveAttempt(recovery.Input{TrainJob: job, JobSet: js, Children: children, Now: builders.Time(second)}, &observed)
 		job.Status = *jobstatus.Next(job, observed, builders.Time(second))
 	}
 	pending := builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Epoch)

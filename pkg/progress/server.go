@@ -50,7 +50,7 @@ type Config struct {
 	// CachedPods holds the pods of JobSets. A token is verified again if its pod is missing.
 	CachedPods cache.KeyGetter
 	JobSets    jobsetlisters.JobSetLister
-	Jobs       trainerinformers.TrainJobInformer
+	TrainJobs  trainerinformers.TrainJobInformer
 	// HasSynced reports whether the caches of pods, JobSets and TrainJobs have synced.
 	HasSynced cache.InformerSynced
 	Client    trainerclient.TrainJobsGetter
@@ -85,7 +85,7 @@ func New(cfg Config) (*Server, error) {
 	}
 
 	s := &Server{
-		jobs:             cfg.Jobs.Lister(),
+		jobs:             cfg.TrainJobs.Lister(),
 		authenticator:    newAuthenticator(cfg),
 		writer:           writer,
 		clock:            cfg.Clock,

@@ -47,7 +47,7 @@ func (f *fixture) add(name string, opts ...builders.PodOption) {
 
 // sync returns a Sync that has evaluated the retained pods.
 func (f *fixture) sync() Sync {
-	return Sync{Job: f.job, JobSet: f.jobSet, Evaluated: f.store.Get(f.job)}
+	return Sync{TrainJob: f.job, JobSet: f.jobSet, Evaluated: f.store.Get(f.job)}
 }
 
 func (f *fixture) expectPods(want ...string) {
@@ -228,11 +228,11 @@ func TestRelease(t *testing.T) {
 		"drops a pod of the cached JobSet":                 {change: func(*Sync) {}},
 		"drops a pod of an attempt that has ended": {change: func(s *Sync) {
 			s.JobSet = nil
-			s.Job.Status.Restarts = 2
+			s.TrainJob.Status.Restarts = 2
 		}},
 		"drops a pod of a finished TrainJob": {change: func(s *Sync) {
 			s.JobSet = nil
-			complete(s.Job)
+			complete(s.TrainJob)
 		}},
 	} {
 		runWithFixture(t, name, func(t *testing.T, f *fixture) {

@@ -56,7 +56,7 @@ func newFixture(t *testing.T) *fixture {
 	cachedPods := coreinformers.NewPodInformer(env.Core, f.namespace, 0, nil)
 	server, err := progress.New(progress.Config{
 		TokenReviews: env.Core.AuthenticationV1().TokenReviews(), Pods: pods, JobSets: jobSets.Lister(),
-		Jobs: f.jobs.Trainer().V1alpha1().TrainJobs(), Client: env.Trainer.TrainerV1alpha1(), Clock: clock.RealClock{}, Interval: time.Second,
+		TrainJobs: f.jobs.Trainer().V1alpha1().TrainJobs(), Client: env.Trainer.TrainerV1alpha1(), Clock: clock.RealClock{}, Interval: time.Second,
 		CachedPods: cachedPods.GetStore(), HasSynced: jobSets.Informer().HasSynced,
 	})
 	if err != nil {
