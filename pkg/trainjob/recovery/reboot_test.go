@@ -10,18 +10,20 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
+func hungOnUnhealthyDevice(pod *corev1.Pod) {
+	failedWith("trainjob-hook/v1 {\"kind\": \"Hang\", \"podIndex\": 1}\nHang at train.py:3", 100)(pod)
+	pod.Status.ContainerStatuses[0].AllocatedResourcesStatus = []corev1.ResourceStatus{
+		{Resources: []corev1.ResourceHealth{{Health: corev1.ResourceHealthStatusUnhealthy}}},
+	}
+}
+
+func rejectedLater(pod *corev1.Pod) {
+	pod.Status.Phase = corev1.PodFailed
+	pod.Status.Reason = "UnexpectedAdmissionError"
+	pod.Status.Message = "Pod was rejected: no healthy devices"
+}
+
 func TestReboot(t *testing.T) {
-	rejectedLater := func(pod *corev1.Pod) {
-		pod.Status.Phase = corev1.PodFailed
-		pod.Status.Reason = "UnexpectedAdmissionError"
-		pod.Status.Message = "Pod was rejected: no healthy devices"
-	}
-	hung := failedWith("trainjob-hook/v1 {\"kind\": \"Hang\", \"podIndex\": 1}\nHang at train.py:3", 100)
-	unhealthy := func(pod *corev1.Pod) {
-		pod.Status.ContainerStatuses[0].AllocatedResourcesStatus = []corev1.ResourceStatus{
-			{Resources: []corev1.ResourceHealth{{Health: corev1.ResourceHealthStatusUnhealthy}}},
-		}
-	}
 	rebooted := []trainer.AvoidedNode{{Name: "node-p0", Reason: "NodeRebooted"}, {Name: "node-p1", Reason: "NodeRebooted"}}
 
 	faulty := []trainer.AvoidedNode{{Name: "node-p1", Reason: "GPUHardwareError", Faulty: true}}
@@ -48,7 +50,7 @@ func TestReboot(t *testing.T) {
 		},
 		"index 0 of an elastic TrainJob": {opts: with(elastic, pod("p0", rejectedLater)), nodes: rebooted[:1]},
 		"a hang on an unhealthy device is no reboot": {
-			opts:  with(pod("p1", hung, unhealthy)),
+			opts:  with(pod("p1", hungOnUnhealthyDevice)),
 			nodes: []trainer.AvoidedNode{{Name: "node-p1", Reason: "DeviceUnhealthy", Faulty: true}},
 		},
 		"a new pod is no reboot": {opts: with(neverReady, pod("p1", rejectedLater)), nodes: rejectedNode},
