@@ -36,13 +36,12 @@ type earlyFailure struct {
 
 // watchEarlyFailures collects the versions of pods that leave the cache. The controller's handler
 // receives the others.
-func watchEarlyFailures(pods cache.SharedIndexInformer, clock clock.PassiveClock) *earlyFailures {
+func watchEarlyFailures(pods cache.TypedSharedIndexInformer[*podinfo.Pod], clock clock.PassiveClock) *earlyFailures {
 	e := &earlyFailures{clock: clock}
-	_, err := cache.NewTypedSharedIndexInformer[*podinfo.Pod](pods).AddTypedEventHandler(
-		cache.TypedResourceEventHandlerDetailedFuncs[*podinfo.Pod]{
-			UpdateFunc: func(old, _ *podinfo.Pod) { e.add(old) },
-			DeleteFunc: func(deleted cache.DeletedObject[*podinfo.Pod]) { e.add(deleted.OptionalObj) },
-		})
+	_, err := pods.AddTypedEventHandler(cache.TypedResourceEventHandlerDetailedFuncs[*podinfo.Pod]{
+		UpdateFunc: func(old, _ *podinfo.Pod) { e.add(old) },
+		DeleteFunc: func(deleted cache.DeletedObject[*podinfo.Pod]) { e.add(deleted.OptionalObj) },
+	})
 	utilruntime.HandleError(err) // This fails only during shutdown.
 
 	return e
