@@ -34,7 +34,7 @@ type Config struct {
 	DeadlineFrom trainer.DeadlineFrom
 	// SaveLogs specifies whether the logs of failed attempts are saved.
 	SaveLogs bool
-	// ValidateTrainJobs specifies whether new TrainJobs get an event with what the webhook would have said.
+	// ValidateTrainJobs specifies whether new TrainJobs get an event with their validation errors and warnings.
 	ValidateTrainJobs bool
 	// PreflightImage is the image of a preflight container for which the runtime specifies none.
 	PreflightImage string

@@ -107,7 +107,7 @@ func (s *simulation) pickFinishTime(random *rand.Rand, name string) time.Duratio
 	return s.elapsed() + randomDuration(random, 30*time.Second)
 }
 
-// rank simulates a pod's containers and its kubelet, also if the pod does not train.
+// rank simulates a pod's containers and its kubelet, even if the pod does not train.
 // Its state is independent of what the pod's status reports.
 type rank struct {
 	*simulation

@@ -100,9 +100,9 @@ type Pod struct {
 	Waiting *Waiting
 	// Preflight is the result of the pod's preflight checks, or nil if there is none.
 	Preflight *Report
-	// BlockingContainer is set if the pod is still running after its main container has exited for good.
+	// BlockingContainer is set if the pod is still running after its main container has exited permanently.
 	BlockingContainer *BlockingContainer
-	// FailedExtraContainer is the name of a container that has failed for good while the main
+	// FailedExtraContainer is the name of a container that has failed permanently while the main
 	// container is running, or "".
 	FailedExtraContainer string
 	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are

@@ -9,7 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// This file defines the terms that recovery, the status, suspension and the deadlines share.
+// This file defines the predicates that recovery, the status, suspension and the deadlines share.
 
 const (
 	// kubeletReportDelay is how long a kubelet may need to report a pod that it has killed.
