@@ -5,7 +5,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -30,7 +29,7 @@ const (
 // EnableProgressReporting configures the containers of the trainer job, if there is one, to report to the
 // progress server at the given base URL. It overrides existing entries with the same names.
 func (o *Objects) EnableProgressReporting(job *trainer.TrainJob, server string) {
-	rjob := framework.FindReplicatedJob(&o.JobSet.Spec, o.TrainerJob)
+	rjob := trainjob.FindReplicatedJob(&o.JobSet.Spec, o.TrainerJob)
 	if rjob == nil {
 		return
 	}

@@ -10,13 +10,13 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/container"
 )
 
 // withTwoReplicas sets replicas to 2 on the `node` replicated job.
 func withTwoReplicas(spec *trainer.TrainingRuntimeSpec) {
-	framework.FindReplicatedJob(&spec.Template.Spec, "node").Replicas = 2
+	trainjob.FindReplicatedJob(&spec.Template.Spec, "node").Replicas = 2
 }
 
 func TestMultiReplicaRanks(t *testing.T) {
@@ -74,7 +74,7 @@ func TestMultiReplicaAddresses(t *testing.T) {
 			if got := toJSON(t, objects.ConfigMaps); !strings.Contains(got, tc.want) {
 				t.Errorf("expected the ConfigMaps to contain %s, got:\n%s", tc.want, got)
 			}
-			if got := framework.FindReplicatedJob(&objects.JobSet.Spec, "node").Replicas; got != tc.replicas {
+			if got := trainjob.FindReplicatedJob(&objects.JobSet.Spec, "node").Replicas; got != tc.replicas {
 				t.Errorf("got %d replicas, want %d", got, tc.replicas)
 			}
 		})

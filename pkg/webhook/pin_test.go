@@ -11,13 +11,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
 func firstContainer(spec *trainer.TrainingRuntimeSpec, rjob string) *corev1.Container {
-	return &framework.FindReplicatedJob(&spec.Template.Spec, rjob).Template.Spec.Template.Spec.Containers[0]
+	return &trainjob.FindReplicatedJob(&spec.Template.Spec, rjob).Template.Spec.Template.Spec.Containers[0]
 }
 
 // withImage sets the image of the replicated jobs.
@@ -72,8 +71,8 @@ func TestPinImage(t *testing.T) {
 	unlabeled := builders.TorchSpec()
 	unlabeled.Template.Spec.ReplicatedJobs[0].Template.Labels = nil
 	labeledWorkers := withImage(mpi(), "other", "launcher")
-	launcher := framework.FindReplicatedJob(&labeledWorkers.Template.Spec, "launcher")
-	framework.FindReplicatedJob(&labeledWorkers.Template.Spec, "node").Template.Labels = launcher.Template.Labels
+	launcher := trainjob.FindReplicatedJob(&labeledWorkers.Template.Spec, "launcher")
+	trainjob.FindReplicatedJob(&labeledWorkers.Template.Spec, "node").Template.Labels = launcher.Template.Labels
 	launcher.Template.Labels = nil
 
 	cases := map[string]struct {

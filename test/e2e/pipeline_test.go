@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/e2e/testbed"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
@@ -109,7 +109,7 @@ func (r *recovery) withoutHostPaths(replicatedJob string) builders.TrainJobOptio
 	runtime, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(r.namespace).Get(t.Context(), harness.RuntimeName, metav1.GetOptions{})
 	harness.Must(t, err)
 
-	volumes := framework.FindReplicatedJob(&runtime.Spec.Template.Spec, replicatedJob).Template.Spec.Template.Spec.Volumes
+	volumes := trainjob.FindReplicatedJob(&runtime.Spec.Template.Spec, replicatedJob).Template.Spec.Template.Spec.Volumes
 	for i, volume := range volumes {
 		harness.Must(t, testbed.CreateHostClaim(t.Context(), env, r.namespace, volume.Name, volume.HostPath.Path))
 		volumes[i].VolumeSource = corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: volume.Name}}

@@ -13,7 +13,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/generated/clientset/versioned"
-	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
@@ -40,7 +39,7 @@ func updateRuntime(t *testing.T, runtime *trainer.TrainingRuntime, options metav
 }
 
 func podSpec(spec *trainer.TrainingRuntimeSpec, rjob string) *corev1.PodSpec {
-	return &framework.FindReplicatedJob(&spec.Template.Spec, rjob).Template.Spec.Template.Spec
+	return &trainjob.FindReplicatedJob(&spec.Template.Spec, rjob).Template.Spec.Template.Spec
 }
 
 // waitForKueueToCompare returns once Kueue has compared TrainJob "a" with the current runtime. Kueue updates the priority of a

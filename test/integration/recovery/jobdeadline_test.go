@@ -13,7 +13,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
@@ -53,7 +53,7 @@ func TestJobDeadline(t *testing.T) {
 			t.Parallel()
 
 			spec := &tc.runtime.Spec.Template.Spec
-			framework.FindReplicatedJob(spec, tc.replicatedJob).Template.Spec.ActiveDeadlineSeconds = new(int64(10))
+			trainjob.FindReplicatedJob(spec, tc.replicatedJob).Template.Spec.ActiveDeadlineSeconds = new(int64(10))
 			wantReason := "FailedJobs"
 			if tc.maxRestarts > 0 {
 				spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: tc.maxRestarts}
