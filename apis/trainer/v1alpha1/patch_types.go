@@ -16,7 +16,7 @@ type RuntimePatch struct {
 	// +required
 	Manager string `json:"manager,omitempty"`
 
-	// time is when the entry last changed. It is set by the webhook and is for informational purposes only.
+	// time is when the entry last changed. The webhook sets it unless the client does. It is only informational.
 	// +optional
 	Time *metav1.Time `json:"time,omitempty"`
 
@@ -161,7 +161,7 @@ type PodSpecPatch struct {
 	// +optional
 	Tolerations []corev1.Toleration `json:"tolerations,omitempty"`
 
-	// schedulingGates are appended to the pod's scheduling gates, without duplicates.
+	// schedulingGates is merged into the pod's scheduling gates by name.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=16

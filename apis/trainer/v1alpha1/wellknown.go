@@ -45,8 +45,8 @@ const (
 	// replicated job has multiple replicas. A pod's index is firstIndex + jobIndex*nodesPerReplica + completionIndex.
 	AnnotationNodesPerReplica = "trainer.kubeflow.org/nodes-per-replica"
 
-	// AnnotationOmittedJobs is the JobSet annotation that lists the runtime's replicated jobs that were omitted from the
-	// JobSet. They are reported as succeeded, because Kueue expects a status for every replicated job in the runtime.
+	// AnnotationOmittedJobs is the JobSet annotation that lists the runtime's replicated jobs that no attempt runs. They are
+	// reported as succeeded, because Kueue expects a status for every replicated job in the runtime.
 	AnnotationOmittedJobs = "trainer.kubeflow.org/omitted-jobs"
 
 	// AnnotationFinishedSteps is the JobSet annotation that lists the replicated jobs that were omitted because of what has
