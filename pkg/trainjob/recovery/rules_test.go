@@ -106,7 +106,7 @@ func TestRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(tc.opts...)
 			d := w.decide(tc.now)
-			if d.Rule != tc.rule {
+			if string(d.Rule) != tc.rule {
 				t.Fatalf("Got rule %q, want %q", d.Rule, tc.rule)
 			}
 			expect(t, "avoided nodes", tc.avoided, trainjob.AvoidedNodes(d.Recovery))
@@ -171,10 +171,12 @@ func readRuleTable(t *testing.T) map[string]ruleRow {
 	return rows
 }
 
-// declaredRules returns the sorted names of the rules in counting.go.
+// declaredRules returns the sorted values of the AttemptRule constants.
 func declaredRules(t *testing.T) []string {
+	source := readFile(t, "../../../apis/trainer/v1alpha1/recovery_types.go")
+
 	var names []string
-	for _, match := range regexp.MustCompile(`\bname: +"(\w+)"`).FindAllStringSubmatch(readFile(t, "counting.go"), -1) {
+	for _, match := range regexp.MustCompile(`AttemptRule = "(\w+)"`).FindAllStringSubmatch(source, -1) {
 		names = append(names, match[1])
 	}
 	slices.Sort(names)

@@ -76,7 +76,7 @@ func TestWaitForQuotaAfterRestart(t *testing.T) {
 
 	status := f.waitFor("the end of the attempt", func(s *trainer.TrainJobStatus) bool { return len(s.Attempts) == 2 })
 	t.Log(status.Message)
-	if got := status.Attempts[1]; got.Rule != "PodNotStarted" || got.Reason != trainer.FailurePodNotStarted {
+	if got := status.Attempts[1]; got.Rule != trainer.RulePodNotStarted || got.Reason != trainer.FailurePodNotStarted {
 		t.Fatalf("got attempt %+v, want one that has waited for a pod", got)
 	}
 
