@@ -5,7 +5,6 @@ import importlib.metadata
 import json
 import os
 import pathlib
-import re
 import shutil
 import signal
 import socket
@@ -20,8 +19,6 @@ SOURCE = pathlib.Path(__file__).resolve().parent.parent / "python"
 PATTERNS = SOURCE.parents[1] / "errortext/error_patterns.txt"
 TORCHRUN = [sys.executable, "-m", "torch.distributed.run"]
 TIMEOUT_SECONDS = 300
-# Like many real scripts, these do not call destroy_process_group. Gloo's threads then race with the shutdown of Python.
-ABORT_AT_EXIT = re.compile("has finished with PyTorch.*terminate called without an active exception", re.DOTALL)
 
 # Starts one worker with the command and environment that torchrun uses.
 START_WORKER = """
@@ -43,11 +40,12 @@ dist.all_reduce(tensor)
 print(f"started at {time.time()}")
 """
 
-# Every script ends with these lines, which distinguish ABORT_AT_EXIT from an abort that the hook causes earlier.
+# By default, a script ends with these lines, as the documentation advises. Otherwise, Gloo's threads race with Python's shutdown.
 EPILOGUE = """
 import sys
-if "torch" in sys.modules:
-    print("has finished with PyTorch", flush=True)
+distributed = sys.modules.get("torch.distributed.distributed_c10d")
+if distributed and distributed.is_initialized():
+    distributed.destroy_process_group()
 """
 
 
@@ -136,8 +134,10 @@ class TrainingTestCase(unittest.TestCase):
         command = TORCHRUN if os.environ.get("TRAINJOB_LONG") else [sys.executable, "-c", START_WORKER]
         self.start(script, pods=1, processes=1, prologue="", command=command, **options)
 
-    def start(self, script, pods=2, processes=2, deadline=None, env=None, command=TORCHRUN, elastic=False, prologue=PROLOGUE):
-        self.script.write_text(prologue + textwrap.dedent(script) + EPILOGUE)
+    def start(
+        self, script, pods=2, processes=2, deadline=None, env=None, command=TORCHRUN, elastic=False, prologue=PROLOGUE, epilogue=EPILOGUE
+    ):
+        self.script.write_text(prologue + textwrap.dedent(script) + epilogue)
         self.port = self.reserve_port()
         common = {
             "PATH": os.pathsep.join([os.path.dirname(sys.executable), os.defpath]),
@@ -180,10 +180,7 @@ class TrainingTestCase(unittest.TestCase):
         return [pod.process.returncode for pod in self.pods]
 
     def expect_success(self):
-        exit_codes = self.exit_codes()
-        if any(exit_codes) and any(ABORT_AT_EXIT.search(pod.log) for pod in self.pods):
-            self.skipTest("PyTorch aborted the script at its exit: see docs/reference/worker-hook.md#healthy-training-fails")
-        self.assertEqual(exit_codes, [0] * len(self.pods), self.logs())
+        self.assertEqual(self.exit_codes(), [0] * len(self.pods), self.logs())
 
     def expect_failure(self):
         self.assertNotIn(0, self.exit_codes(), self.logs())

@@ -1,8 +1,11 @@
 import os
+import re
 import subprocess
 import sys
 
 from cluster import TrainingTestCase, install_hook, on_demand
+
+ABORT_AT_EXIT = re.compile(r"last line\nterminate called without an active exception\n.*SIGABRT", re.DOTALL)
 
 # Breaks one API that the hook uses in each process. Rank 0 then pauses for long enough to cause a diagnosis.
 BREAK_API = """
@@ -122,8 +125,16 @@ class EnvironmentTest(TrainingTestCase):
         self.start(script, pods=1, prologue="")
         self.expect_success()
 
+    def test_script_that_does_not_destroy_its_process_group(self):
+        """PyTorch can abort such a script after its last line. See docs/reference/worker-hook.md#healthy-training-fails."""
+        self.start("print('last line')", processes=1, epilogue="")
+        for pod, exit_code in zip(self.pods, self.exit_codes()):
+            self.assertIsNone(pod.result, self.logs())
+            if exit_code != 0:
+                self.assertRegex(pod.log, ABORT_AT_EXIT)
+
     def test_exit_waits_for_a_thread_that_is_in_pytorch(self):
-        """Such a thread would abort the process with the same message as PyTorch's own threads, which expect_success accepts."""
+        """Such a thread would abort the process with the same message as PyTorch's own threads."""
         script = """
             import os, threading, time, torch.distributed as dist
             called = threading.Event()
@@ -136,7 +147,7 @@ class EnvironmentTest(TrainingTestCase):
             called.wait()
             """
         self.start(script, pods=1, prologue="")
-        self.assertEqual(self.exit_codes(), [0], self.logs())
+        self.expect_success()
         self.assertGreaterEqual(self.pods[0].log.count("returned"), 2, self.logs())
 
     def test_script_that_reuses_the_file_descriptor(self):
