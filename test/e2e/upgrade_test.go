@@ -20,6 +20,7 @@ import (
 	"github.com/trainjob/controller/test/util/trainerv23"
 )
 
+// Until a release exists, the previous release is this source under another image tag.
 func TestUpgradeAndRollback(t *testing.T) {
 	skipIfShort(t)
 	restoreOnCleanup(t, func(ctx context.Context) error { return testbed.Deploy(ctx, env, testbed.DeployDir()) })
