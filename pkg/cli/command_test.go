@@ -18,6 +18,22 @@ func TestHelpOfBoolFlags(t *testing.T) {
 	}
 }
 
+func TestKubectlHints(t *testing.T) {
+	for args, want := range map[string]string{
+		"list -A":               "kubectl get trainjobs",
+		"-n team get a -o yaml": "kubectl get trainjob NAME",
+		"describe a":            "kubectl describe trainjob NAME",
+		"delete a":              "kubectl delete trainjob NAME",
+		"stats a":               "Did you mean",
+	} {
+		streams, _, _, errs := genericiooptions.NewTestIOStreams()
+		code := RunContext(t.Context(), strings.Fields(args), streams)
+		if got := errs.String(); code != 1 || !strings.Contains(got, "unknown command") || !strings.Contains(got, want) {
+			t.Errorf("%s: got exit code %d and %q, want 1 and an unknown command with %q", args, code, got, want)
+		}
+	}
+}
+
 func TestCommandsAreGrouped(t *testing.T) {
 	for _, cmd := range NewCommand(genericiooptions.NewTestIOStreamsDiscard()).Commands() {
 		if cmd.GroupID == "" && cmd.Name() != "version" {
