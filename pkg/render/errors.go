@@ -32,7 +32,10 @@ type Error struct {
 // Error returns a message that lists the errors, truncated to maxErrorBytes.
 func (e *Error) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "failed to render from %s: ", textutil.TruncateValue(e.Runtime, 2*maxValueBytes))
+	// The runtime is not at fault if only the TrainJob's name is invalid.
+	if len(e.Errs) != 1 || e.Errs[0].Field != namePath.String() {
+		fmt.Fprintf(&b, "failed to render from %s: ", textutil.TruncateValue(e.Runtime, 2*maxValueBytes))
+	}
 	for i, err := range e.Errs {
 		text := err.Error()
 		rest := fmt.Sprintf("; and %d more", len(e.Errs)-i)

@@ -14,6 +14,8 @@ import (
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
+var namePath = field.NewPath("metadata", "name")
+
 // validateNameLengths rejects names that are far too long to be valid. It runs first, because
 // rendering and validation copy these names into an environment variable or an error for each entry
 // of a list.
@@ -62,21 +64,29 @@ func longestPodName(jobSet string, rjob *jobset.ReplicatedJob) string {
 // names, which are prefixes of the pod names.
 func validatePodNames(js *jobset.JobSet) field.ErrorList {
 	const limit = validation.DNS1035LabelMaxLength
+
+	// Report the longest invalid name, so that the user needs to shorten the TrainJob's name only once.
+	var invalid string
 	for i := range js.Spec.ReplicatedJobs {
 		name := longestPodName(js.Name, &js.Spec.ReplicatedJobs[i])
-		if len(validation.IsDNS1035Label(name)) == 0 {
-			continue
+		if len(name) > len(invalid) && len(validation.IsDNS1035Label(name)) > 0 {
+			invalid = name
 		}
-
-		problem := "must be a DNS-1035 label (lowercase alphanumeric characters or '-', starting with a letter)"
-		if len(name) > limit {
-			problem = fmt.Sprintf("has %d characters and exceeds the limit of %d: shorten the name of the TrainJob or the replicatedJob by %d",
-				len(name), limit, len(name)-limit)
-		}
-
-		return field.ErrorList{field.Invalid(field.NewPath("metadata", "name"), textutil.TruncateValue(js.Name, maxValueBytes),
-			fmt.Sprintf("generated pod name %s %s", textutil.TruncateValue(name, 2*maxValueBytes), problem))}
+	}
+	if invalid == "" {
+		return nil
 	}
 
-	return nil
+	detail := "generated pod name " + textutil.TruncateValue(invalid, 2*maxValueBytes)
+	if excess := len(invalid) - limit; excess > 0 {
+		detail += fmt.Sprintf(" has %d characters and exceeds the limit of %d: shorten the name of the TrainJob or the replicatedJob by %d",
+			len(invalid), limit, excess)
+		if maxLength := len(js.Name) - excess; maxLength > 0 {
+			detail = fmt.Sprintf("must be no more than %d characters, because the %s", maxLength, detail)
+		}
+	} else {
+		detail += " must be a DNS-1035 label (lowercase alphanumeric characters or '-', starting with a letter)"
+	}
+
+	return field.ErrorList{field.Invalid(namePath, textutil.TruncateValue(js.Name, maxValueBytes), detail)}
 }
