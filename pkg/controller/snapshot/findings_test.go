@@ -67,7 +67,9 @@ func TestFindings(t *testing.T) {
 				builders.TTL(tc.ttl)(job)
 			}
 
-			ct.ExpectContains(t, f.syncWithoutWebhook(job), findingsLogLine, tc.want)
+			_, line, _ := strings.Cut(f.syncWithoutWebhook(job), findingsLogLine)
+			ct.ExpectContains(t, line, tc.want)
+			ct.Expect(t, "the line has the reason for the snapshot", false, strings.Contains(line, "SnapshotMissing"))
 			f.ExpectRequests(create)
 			f.ExpectEvents("Warning ValidationWarning " + tc.want)
 		})
