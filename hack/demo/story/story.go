@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // The names of the demo's objects.
@@ -155,6 +156,11 @@ func (d *Demo) waitForTraining(ctx context.Context, training Training, attempt i
 	}
 	if recovery := job.Status.Recovery; recovery != nil && recovery.CountedFailures > 0 {
 		return nil, fmt.Errorf("the TrainJob has used %d retries, want none", recovery.CountedFailures)
+	}
+
+	// A restart can be over before Follow reads the status, so print what the status has recorded.
+	if attempt > 1 {
+		d.Printf("All pods have restarted as attempt %d, without using a retry. Cause: %s", attempt, trainjob.DescribeFailure(job.Status.LastFailure))
 	}
 
 	selector := fmt.Sprintf("%s,%s=%d", PodSelector, trainer.LabelAttempt, attempt)
