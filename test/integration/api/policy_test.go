@@ -207,16 +207,21 @@ func TestTTLRemovalPolicy(t *testing.T) {
 func TestResourcesPolicy(t *testing.T) {
 	applyPolicies(t)
 	shell := env.NewShell(t)
-	apply := func(resources, flags string) string {
+	apply := func(resources, flags string) (string, error) {
 		t.Helper()
 		shell.Write(t, "trainjob.yaml", "---\n{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, metadata: {name: resources}, "+
 			"spec: {runtimeRef: {name: torch}, trainer: {resourcesPerNode: "+resources+"}}}")
-		return shell.Run(t, "kubectl apply -f trainjob.yaml "+flags)
+		return shell.Try(t, "kubectl apply -f trainjob.yaml "+flags)
 	}
-	warns := func(resources string) bool {
-		return strings.Contains(apply(resources, "--dry-run=server"), "an existing JobSet keeps its resources")
+	isRejected := func(resources string) bool {
+		out, err := apply(resources, "--dry-run=server")
+		if isImmutable := strings.Contains(out, "is immutable and cannot be changed to requests {"); isImmutable != (err != nil) {
+			t.Fatalf("%s: got the error %v, and the output:\n%s", resources, err, out)
+		}
+		return err != nil
 	}
-	apply("{requests: {cpu: 0.5, memory: 1Gi}, limits: {cpu: 2}}", "")
+	_, err := apply("{requests: {cpu: 0.5, memory: 1Gi}, limits: {cpu: 2}}", "")
+	harness.Must(t, err)
 	t.Cleanup(func() {
 		if out, err := env.TryKubectl(context.Background(), "delete", "trainjob", "resources"); err != nil {
 			t.Errorf("failed to delete the TrainJob: %v\n%s", err, out)
@@ -224,8 +229,8 @@ func TestResourcesPolicy(t *testing.T) {
 	})
 
 	harness.Eventually(t, harness.Timeout, func() string {
-		if !warns("{requests: {cpu: 0.5, memory: 2Gi}, limits: {cpu: 2}}") {
-			return "got no warning"
+		if !isRejected("{requests: {cpu: 0.5, memory: 2Gi}, limits: {cpu: 2}}") {
+			return "the policy is not enforced yet"
 		}
 		return ""
 	})
@@ -240,8 +245,8 @@ func TestResourcesPolicy(t *testing.T) {
 		"{requests: {cpu: 0.5, memory: 1Gi}, limits: {memory: 2}}":           true,
 		"{requests: {cpu: 0.5, memory: 1Gi}}":                                true,
 	} {
-		if got := warns(resources); got != want {
-			t.Errorf("%s: got a warning: %t, want: %t", resources, got, want)
+		if got := isRejected(resources); got != want {
+			t.Errorf("%s: rejected = %t, want %t", resources, got, want)
 		}
 	}
 }

@@ -34,8 +34,8 @@ var pools = map[string]string{
 
 const poolLabel = "example.com/pool"
 
-// setUp labels the nodes, applies the user roles and the bundled runtimes, and starts the controller with its webhooks,
-// which Kueue needs to start torchtune and Flux TrainJobs.
+// setUp labels the nodes, applies the user roles, the admission policies and the bundled runtimes, and starts the controller
+// with its webhooks, which Kueue needs to start torchtune and Flux TrainJobs.
 func setUp(ctx context.Context) error {
 	for node, pool := range pools {
 		patch := fmt.Appendf(nil, `{"metadata":{"labels":{%q:%q}}}`, poolLabel, pool)
@@ -45,6 +45,9 @@ func setUp(ctx context.Context) error {
 	}
 	if out, err := env.TryKubectl(ctx, "apply", "-k", harness.ArtifactPath("rbac/users")); err != nil {
 		return fmt.Errorf("failed to apply the user roles: %w\n%s", err, out)
+	}
+	if err := env.Cluster.Apply(ctx, harness.ArtifactPath("admission-policy")); err != nil {
+		return fmt.Errorf("failed to apply the admission policies: %w", err)
 	}
 	return env.StartWithWebhooks(ctx)
 }

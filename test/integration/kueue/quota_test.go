@@ -42,6 +42,26 @@ func TestQuotaExhausted(t *testing.T) {
 	completeTrainJob(t, namespace, "b")
 }
 
+// Kueue writes quantities in their canonical form, which the admission policy must not take for an edit.
+func TestKueueRewritesQuantities(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	shell := env.NewShell(t)
+	shell.Write(t, "trainjob.yaml", `
+apiVersion: trainer.kubeflow.org/v1alpha1
+kind: TrainJob
+metadata: {name: a, labels: {`+trainer.LabelKueueQueueName+`: `+harness.KueueQueue+`}}
+spec:
+  runtimeRef: {name: torch-distributed}
+  trainer: {command: [torchrun, train.py], resourcesPerNode: {requests: {cpu: 0.5}, limits: {cpu: 1000m}}}`)
+	shell.Run(t, "kubectl create -f trainjob.yaml -n "+namespace)
+
+	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "", 3*harness.Timeout)
+	stored := env.Kubectl(t, "get", "trainjob", "a", "-n", namespace, "-o", "jsonpath={.spec.trainer.resourcesPerNode}")
+	harness.ExpectOutput(t, stored, `{"limits":{"cpu":"1"},"requests":{"cpu":"500m"}}`)
+}
+
 // Kueue manages a JobSet that has the queue label if its TrainJob has none.
 func TestQueueLabelOnlyOnJobSet(t *testing.T) {
 	t.Parallel()

@@ -26,15 +26,6 @@ spec:
         'spec.ttlSecondsAfterFinished: the TTL still applies after you remove the field. The TrainJob and the volume claims ' +
         'that it owns are deleted ' + string(oldObject.status.lifecycle.ttlSecondsAfterFinished) +
         ' seconds after it finishes, so copy your results before then'
-    # The CRD cannot compare quantities by value, which is needed because a Go client rewrites 0.5 as 500m. Only the webhook
-    # rejects this edit. It runs after this policy, so the message must fit both results.
-    - expression: >-
-        ['requests', 'limits'].all(list,
-        [dyn(oldObject).?spec.trainer.resourcesPerNode[?list].orValue({})].all(before,
-        [dyn(object).?spec.trainer.resourcesPerNode[?list].orValue({})].all(after,
-        before == after || size(before) == size(after) &&
-        before.all(name, name in after && quantity(string(dyn(before[name]))) == quantity(string(dyn(after[name])))))))
-      message: "spec.trainer.resourcesPerNode: an existing JobSet keeps its resources, so create a new TrainJob to change them"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
