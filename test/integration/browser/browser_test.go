@@ -158,13 +158,13 @@ func TestJobPage(t *testing.T) {
 	baseURL, _ := startServer(t)
 	ctx := newTab(t)
 	runActions(t, ctx, chromedp.Navigate(baseURL+pages["job"]))
-	const cause = exception + " (rank 19, node h100-pool-07)"
+	const cause = exception + " (rank 19, node gpu-pool-07)"
 	expectTexts(t, ctx, "#outcome h2", cause)
-	expectTexts(t, ctx, "#outcome dl div:nth-child(-n+5)", "CategoryError", "ReasonError", "Pod index2", "Rank19", "Nodeh100-pool-07")
+	expectTexts(t, ctx, "#outcome dl div:nth-child(-n+5)", "CategoryError", "ReasonError", "Pod index2", "Rank19", "Nodegpu-pool-07")
 	expectTexts(t, ctx, "#outcome pre", strings.Join(strings.Fields(traceback), " "))
 	expectTexts(t, ctx, "#timeline h3, [id^=failure-] summary",
-		"Attempt 1", "OOMKilled: the container's memory limit is 640Gi (pod 1, node h100-pool-06)",
-		"Attempt 2", "Hang at data.py:23 in load_batch (rank 24, node h100-pool-08)",
+		"Attempt 1", "OOMKilled: the container's memory limit is 640Gi (pod 1, node gpu-pool-06)",
+		"Attempt 2", "Hang at data.py:23 in load_batch (rank 24, node gpu-pool-08)",
 		"Attempt 3", cause)
 	expectTexts(t, ctx, ".overall rect",
 		"Scheduling for 14m", "Starting for 3m", "Running for 42m", "Restarting for 6m", "Running for 35m", "Suspended for 25m",
