@@ -115,7 +115,7 @@ type Log struct {
 // For each kind of object, a Record holds at most MaxObjects objects and MaxBytesPerKind bytes.
 type Record struct {
 	Summary
-	Job *trainer.TrainJob `json:"job"`
+	TrainJob *trainer.TrainJob `json:"job"`
 	// Snapshot is the runtime snapshot as YAML. Digest is the digest of the original, unmasked snapshot.
 	Snapshot        string          `json:"snapshot,omitempty"`
 	Digest          string          `json:"digest,omitempty"`
@@ -146,11 +146,11 @@ const (
 // unchanged. An object never replaces a stored copy that has a newer resourceVersion.
 type Change struct {
 	// UID identifies the TrainJob. The change is dropped if the store has no record of the TrainJob
-	// and Job is nil.
+	// and TrainJob is nil.
 	UID types.UID
-	// Job is the observed TrainJob. Summary is derived from it.
-	Job     *trainer.TrainJob
-	Summary Summary
+	// TrainJob is the observed TrainJob. Summary is derived from it.
+	TrainJob *trainer.TrainJob
+	Summary  Summary
 
 	// Snapshot is ignored if the stored TrainJob has started and already has a snapshot with a
 	// different Digest.

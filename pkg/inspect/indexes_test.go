@@ -21,8 +21,8 @@ import (
 // renderObjects returns a TrainJob with the pods that JobSet would create for it.
 func renderObjects(t *testing.T, nodes int32, spec trainer.TrainingRuntimeSpec) *Objects {
 	t.Helper()
-	o := &Objects{Job: builders.TrainJob("a", builders.Trainer(trainer.Trainer{NumNodes: &nodes}))}
-	objects, err := render.Render(o.Job, render.Runtime{Spec: spec})
+	o := &Objects{TrainJob: builders.TrainJob("a", builders.Trainer(trainer.Trainer{NumNodes: &nodes}))}
+	objects, err := render.Render(o.TrainJob, render.Runtime{Spec: spec})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func TestUploadIsNotShownAsReady(t *testing.T) {
 	job := builders.TrainJob("bert")
 	job.Status.JobsStatus = []trainer.JobStatus{{Name: "node", Active: 1, Ready: 1}, {Name: "upload", Ready: 1}}
 
-	if got := NewStatus(&Objects{Job: job}, builders.Time(9)).Jobs; got[0].Ready != 1 || got[1].Ready != 0 {
+	if got := NewStatus(&Objects{TrainJob: job}, builders.Time(9)).Jobs; got[0].Ready != 1 || got[1].Ready != 0 {
 		t.Errorf("got %+v, want only node to be ready", got)
 	}
 }
@@ -49,7 +49,7 @@ func TestStateFromConditions(t *testing.T) {
 	} {
 		job := builders.TrainJob("bert")
 		change(job)
-		s := NewStatus(&Objects{Job: job}, builders.Time(10))
+		s := NewStatus(&Objects{TrainJob: job}, builders.Time(10))
 		if s.State != want {
 			t.Errorf("got state %s, want %s", s.State, want)
 		}
@@ -61,7 +61,7 @@ func TestStateFromConditions(t *testing.T) {
 
 func TestRemainingTime(t *testing.T) {
 	running := builders.TrainJob("bert", builders.Deadline(100), builders.TTL(60))
-	s := NewStatus(&Objects{Job: running}, running.CreationTimestamp.Add(30*time.Second))
+	s := NewStatus(&Objects{TrainJob: running}, running.CreationTimestamp.Add(30*time.Second))
 	if s.Deadline.RemainingSeconds == nil || *s.Deadline.RemainingSeconds != 70 {
 		t.Errorf("got deadline %+v, want 70 seconds remaining", s.Deadline)
 	}
@@ -69,13 +69,13 @@ func TestRemainingTime(t *testing.T) {
 		t.Errorf("got TTL %+v for a running TrainJob, want 60 seconds and no remaining time", s.TTL)
 	}
 	ended := builders.TrainJob("bert", builders.Deadline(100), builders.TTL(60), builders.State(trainer.TrainJobComplete, "Done", builders.Time(50)))
-	s = NewStatus(&Objects{Job: ended}, builders.Time(120))
+	s = NewStatus(&Objects{TrainJob: ended}, builders.Time(120))
 	if s.TTL.RemainingSeconds == nil || *s.TTL.RemainingSeconds != -10 || s.Deadline.RemainingSeconds != nil {
 		t.Errorf("got TTL %+v and deadline %+v, want -10 seconds remaining for the TTL and nil for the deadline", s.TTL, s.Deadline)
 	}
 	suspended := builders.TrainJob("bert", builders.Deadline(100), builders.Suspend(true))
 	suspended.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60)), ActiveDeadlineFrom: trainer.DeadlineFromResume}
-	if s = NewStatus(&Objects{Job: suspended}, builders.Time(0)); s.Deadline.ExpirationTime != nil {
+	if s = NewStatus(&Objects{TrainJob: suspended}, builders.Time(0)); s.Deadline.ExpirationTime != nil {
 		t.Errorf("got deadline %+v for a suspended TrainJob, want no expiration time", s.Deadline)
 	}
 }
@@ -95,7 +95,7 @@ func TestRuntimeDrift(t *testing.T) {
 		RuntimeDeleted:   {Snapshot: snapshot, RuntimeNotFound: true},
 		RuntimeUnknown:   {Snapshot: snapshot},
 	} {
-		o.Job = job
+		o.TrainJob = job
 		if got := NewStatus(&o, builders.Time(1)).Runtime; got.Drift != want || got.Snapshot != snapshot.Name {
 			t.Errorf("got runtime %+v, want drift %s and snapshot %s", got, want, snapshot.Name)
 		}
@@ -105,7 +105,7 @@ func TestRuntimeDrift(t *testing.T) {
 func TestStatusOmitsReplacedPods(t *testing.T) {
 	first, second, other := podFromYAML(t, "old", "0", "{}"), podFromYAML(t, "new", "0", "{}"), podFromYAML(t, "other", "1", "{}")
 	second.CreationTimestamp = metav1.NewTime(builders.Time(20))
-	s := NewStatus(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{second, other, first}}, builders.Time(30))
+	s := NewStatus(&Objects{TrainJob: builders.TrainJob("bert"), Pods: []corev1.Pod{second, other, first}}, builders.Time(30))
 	if len(s.Pods) != 2 || s.Pods[0].Name != "new" || s.Pods[1].Name != "other" {
 		t.Errorf("got pods %+v, want the pods named new and other", s.Pods)
 	}
@@ -114,7 +114,7 @@ func TestStatusOmitsReplacedPods(t *testing.T) {
 func TestFailedContainers(t *testing.T) {
 	pod := podFromYAML(t, "bert-node-0-0", "0", `{spec: {nodeName: a}, status: {phase: Failed, containerStatuses: [
 		{name: node, restartCount: 2, state: {terminated: {exitCode: 137, reason: OOMKilled}}}]}}`)
-	s := NewStatus(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{pod}}, builders.Time(30))
+	s := NewStatus(&Objects{TrainJob: builders.TrainJob("bert"), Pods: []corev1.Pod{pod}}, builders.Time(30))
 	if p := s.Pods[0]; len(p.FailedContainers) != 1 || p.FailedContainers[0].ExitCode != 137 ||
 		p.FailedContainers[0].Reason != "OOMKilled" || p.Restarts != 2 {
 		t.Errorf("got pod %+v, want exit code 137, OOMKilled and 2 restarts", p)
@@ -136,7 +136,7 @@ func TestUnhandledTrainJob(t *testing.T) {
 		},
 		"managed by MultiKueue": {change: func(job *trainer.TrainJob) { job.Spec.ManagedBy = new("kueue.x-k8s.io/multikueue") }, second: 60},
 	} {
-		message := NewStatus(&Objects{Job: builders.TrainJob("bert", tc.change)}, builders.Time(tc.second)).Message
+		message := NewStatus(&Objects{TrainJob: builders.TrainJob("bert", tc.change)}, builders.Time(tc.second)).Message
 		if strings.Contains(message, "No controller has handled") != tc.want {
 			t.Errorf("%s: got message %q, want it to name the missing controller: %t", name, message, tc.want)
 		}

@@ -96,7 +96,7 @@ func TestBackup(t *testing.T) {
 	}
 	defer db.Close()
 	job := builders.TrainJob("a")
-	if err := db.Write(t.Context(), []history.Change{{UID: job.UID, Job: job, Summary: history.Summary{Namespace: "default", Name: "a"}}}); err != nil {
+	if err := db.Write(t.Context(), []history.Change{{UID: job.UID, TrainJob: job, Summary: history.Summary{Namespace: "default", Name: "a"}}}); err != nil {
 		t.Fatal(err)
 	}
 	copied, streamed := filepath.Join(dir, "copied.db"), filepath.Join(dir, "streamed.db")

@@ -48,11 +48,11 @@ func HasKueuePatch(job *trainer.TrainJob) bool {
 // ReadWorkload sets o.Queue from the TrainJob's Kueue Workload. If it finds none, o.Queue has only
 // the name of the queue, or is nil.
 func (c *Client) ReadWorkload(ctx context.Context, o *inspect.Objects) (err error) {
-	name := o.Job.Labels[trainer.LabelKueueQueueName]
+	name := o.TrainJob.Labels[trainer.LabelKueueQueueName]
 	switch {
 	case name != "":
 		o.Queue = &inspect.Queue{Name: name}
-	case trainjob.IsSuspended(o.Job) && HasKueuePatch(o.Job):
+	case trainjob.IsSuspended(o.TrainJob) && HasKueuePatch(o.TrainJob):
 		// With manageJobsWithoutQueueName, Kueue suspends a TrainJob until it has a queue.
 	default:
 		return nil
@@ -62,7 +62,7 @@ func (c *Client) ReadWorkload(ctx context.Context, o *inspect.Objects) (err erro
 	for _, version := range []string{"v1beta2", "v1beta1"} {
 		resource := schema.GroupVersionResource{Group: "kueue.x-k8s.io", Version: version, Resource: "workloads"}
 		workloads, err = list[unstructured.Unstructured](ctx, c, resource.String(), c.Dynamic.Resource(resource).Namespace(c.Namespace),
-			metav1.ListOptions{LabelSelector: LabelKueueJobUID + "=" + string(o.Job.UID)})
+			metav1.ListOptions{LabelSelector: LabelKueueJobUID + "=" + string(o.TrainJob.UID)})
 		if !apierrors.IsNotFound(err) {
 			break
 		}
@@ -84,7 +84,7 @@ func (c *Client) ReadWorkload(ctx context.Context, o *inspect.Objects) (err erro
 	switch {
 	case name == "": // Kueue reports only that a LocalQueue without a name does not exist.
 		o.Queue.Message = fmt.Sprintf("Kueue requires a queue. To select one, run: kubectl label trainjob %s %s %s=QUEUE",
-			o.Job.Name, c.Scope(), trainer.LabelKueueQueueName)
+			o.TrainJob.Name, c.Scope(), trainer.LabelKueueQueueName)
 	case !o.Queue.Admitted:
 		o.Queue.Message = w.describeWait()
 	}

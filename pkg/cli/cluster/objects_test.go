@@ -25,7 +25,7 @@ func TestPodsOfEarlierAttemptsAreOmitted(t *testing.T) {
 		"earlier TrainJob with the name": {pod("lost", "1", -1), pod("new", "1", 2)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := &inspect.Objects{Job: job, Pods: pods}
+			o := &inspect.Objects{TrainJob: job, Pods: pods}
 			if removeStaleObjects(o); len(o.Pods) != 1 || o.Pods[0].Name != "new" {
 				t.Errorf("got pods %v, want only the new pod", o.Pods)
 			}

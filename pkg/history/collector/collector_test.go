@@ -248,7 +248,7 @@ func TestRetryAfterWriteError(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.store.writeErr = nil
-	if record := f.flushAndGetRecord(job.UID); record.State != trainer.TrainJobFailed || record.Job.ResourceVersion != "2" {
+	if record := f.flushAndGetRecord(job.UID); record.State != trainer.TrainJobFailed || record.TrainJob.ResourceVersion != "2" {
 		t.Errorf("got summary %+v, want the Failed TrainJob at resourceVersion 2", record.Summary)
 	}
 }

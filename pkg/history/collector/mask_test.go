@@ -104,7 +104,7 @@ func TestOmitCommands(t *testing.T) {
 	if err != nil || strings.Contains(string(text), "private") {
 		t.Errorf("expected commands, arguments and environment variable values to be masked (error: %v), got:\n%s", err, text)
 	}
-	if record.Job.Spec.Trainer.Env[0].Name != "EPOCHS" || !strings.Contains(record.Snapshot, "image: torch") {
+	if record.TrainJob.Spec.Trainer.Env[0].Name != "EPOCHS" || !strings.Contains(record.Snapshot, "image: torch") {
 		t.Errorf("expected other fields to be preserved, got:\n%s", text)
 	}
 	if got := f.masker.maskYAML("kind: SlurmRuntime\nspec: {script: private}"); got != "" {

@@ -33,9 +33,9 @@ func (p *pendingChange) add(c *history.Change) {
 		p.Digest = c.Digest
 	}
 
-	jobIsStale := c.Job != nil && p.Job != nil && isOlder(c.Job, p.Job)
-	if c.Job != nil && !jobIsStale {
-		p.Job = c.Job
+	jobIsStale := c.TrainJob != nil && p.TrainJob != nil && isOlder(c.TrainJob, p.TrainJob)
+	if c.TrainJob != nil && !jobIsStale {
+		p.TrainJob = c.TrainJob
 		p.Summary = c.Summary
 	}
 

@@ -12,7 +12,7 @@ import (
 // changeFromTrainJob extracts the summary, state transition and progress from a TrainJob.
 func changeFromTrainJob(job *trainer.TrainJob) history.Change {
 	status := &job.Status
-	change := history.Change{UID: job.UID, Job: job, Summary: history.NewSummary(job)}
+	change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job)}
 	if current := timeline.CurrentTransition(job); !current.Time.IsZero() {
 		change.Transitions = []history.Transition{current}
 	}

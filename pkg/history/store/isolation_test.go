@@ -92,7 +92,7 @@ func TestPerTrainJobSizeLimit(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		mustWrite(t, s, newChange("a", 1, withEvents(5, history.MaxBytesPerKind/4)))
-		if r := mustGetRecord(t, s, "a-uid"); len(r.Events) != 3 || r.Events[0].Name != "2" || r.Job == nil {
+		if r := mustGetRecord(t, s, "a-uid"); len(r.Events) != 3 || r.Events[0].Name != "2" || r.TrainJob == nil {
 			t.Errorf("got %d events, want the 3 newest events and the TrainJob object to be retained", len(r.Events))
 		}
 	})

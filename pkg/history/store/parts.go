@@ -52,8 +52,8 @@ func encodeChange(c *history.Change) ([]objectRow, error) {
 	}
 
 	object := func(k kind, o metav1.Object, at time.Time) { add(k, o.GetName(), parseResourceVersion(o), at, o) }
-	if c.Job != nil {
-		object(kindTrainJob, c.Job, c.Job.CreationTimestamp.Time)
+	if c.TrainJob != nil {
+		object(kindTrainJob, c.TrainJob, c.TrainJob.CreationTimestamp.Time)
 	}
 	if c.JobSet != nil {
 		add(kindJobSet, "", parseResourceVersion(c.JobSet), c.JobSet.CreationTimestamp.Time, c.JobSet)
@@ -78,8 +78,8 @@ func encodeChange(c *history.Change) ([]objectRow, error) {
 
 	// Timestamps have a resolution of one second, so use the TrainJob's resourceVersion to break ties.
 	jobVersion := int64(0)
-	if c.Job != nil {
-		jobVersion = parseResourceVersion(c.Job)
+	if c.TrainJob != nil {
+		jobVersion = parseResourceVersion(c.TrainJob)
 	}
 
 	for _, t := range c.Transitions {
@@ -102,7 +102,7 @@ func encodeChange(c *history.Change) ([]objectRow, error) {
 func (p *objectRow) decodeInto(record *history.Record) error {
 	switch p.kind {
 	case kindTrainJob:
-		return history.Unmarshal(p.data, &record.Job)
+		return history.Unmarshal(p.data, &record.TrainJob)
 	case kindJobSet:
 		return history.Unmarshal(p.data, &record.JobSet)
 	case kindSnapshot:

@@ -84,7 +84,7 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 		}
 	}
 
-	if rows.Err() == nil && record.Job == nil {
+	if rows.Err() == nil && record.TrainJob == nil {
 		return nil, history.ErrNotFound // The record was purged between the two queries.
 	}
 

@@ -106,7 +106,7 @@ func mustGetRecord(t *testing.T, s *Store, uid types.UID) *history.Record {
 func newChange(name string, version int, opts ...func(*history.Change)) history.Change {
 	job := builders.TrainJob(name)
 	job.ResourceVersion = fmt.Sprint(version)
-	c := history.Change{UID: job.UID, Job: job, Summary: history.Summary{
+	c := history.Change{UID: job.UID, TrainJob: job, Summary: history.Summary{
 		UID: job.UID, Namespace: job.Namespace, Name: name, Runtime: "torch", State: trainer.TrainJobRunning, Reason: "PodsReady",
 		Nodes: 2, Progress: new(int32(40)), Created: builders.Epoch, Started: builders.Time(3),
 	}}
@@ -127,7 +127,7 @@ func TestRecordRoundTrip(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		c := newChange("llama", 7, func(c *history.Change) {
 			c.Snapshot, c.Digest = "kind: ClusterTrainingRuntime\n", "sha256:1"
-			c.JobSet = builders.JobSet(c.Job)
+			c.JobSet = builders.JobSet(c.TrainJob)
 			c.Jobs = []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{Name: "llama-node-0", UID: "1", CreationTimestamp: timeAt(2)}}}
 			c.Pods = []corev1.Pod{
 				{ObjectMeta: metav1.ObjectMeta{Name: "late", CreationTimestamp: timeAt(9)}},
@@ -145,7 +145,7 @@ func TestRecordRoundTrip(t *testing.T) {
 		mustWrite(t, s, c)
 		mustWrite(t, s, c) // writes are idempotent
 		want := &history.Record{
-			Summary: c.Summary, Job: c.Job, Snapshot: c.Snapshot, Digest: c.Digest, Transitions: c.Transitions, JobSet: c.JobSet,
+			Summary: c.Summary, TrainJob: c.TrainJob, Snapshot: c.Snapshot, Digest: c.Digest, Transitions: c.Transitions, JobSet: c.JobSet,
 			Jobs: c.Jobs, Pods: []corev1.Pod{c.Pods[1], c.Pods[0]}, Events: c.Events, Logs: c.Logs, ProgressHistory: c.ProgressHistory,
 		}
 		if diff := cmp.Diff(want, mustGetRecord(t, s, c.UID)); diff != "" {
@@ -179,7 +179,7 @@ func TestWriteStaleVersions(t *testing.T) {
 		mustWrite(t, s, newChange("a", 9, withDeletion(history.DeletionReasonTTLExpired, 60), pod("8", "new")))
 		mustWrite(t, s, newChange("a", 5, pod("3", "old")))
 		record := mustGetRecord(t, s, "a-uid")
-		if record.DeletionReason != history.DeletionReasonTTLExpired || record.Job.ResourceVersion != "9" || record.Pods[0].Spec.NodeName != "new" {
+		if record.DeletionReason != history.DeletionReasonTTLExpired || record.TrainJob.ResourceVersion != "9" || record.Pods[0].Spec.NodeName != "new" {
 			t.Errorf("got record %+v, want the older version to be ignored", record)
 		}
 	})

@@ -117,7 +117,7 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 		}
 	}
 
-	if r.Job != nil {
+	if r.TrainJob != nil {
 		if err := w.writeSummary(ctx, r); err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (w *rowWriter) writeSummary(ctx context.Context, r *encodedChange) error {
 		deleted = max(deleted, timeToMicros(s.Created), timeToMicros(s.Finished))
 	}
 
-	_, err := w.jobStmt.ExecContext(ctx, string(r.UID), string(s.NamespaceUID), parseResourceVersion(r.Job), s.Namespace, s.Name,
+	_, err := w.jobStmt.ExecContext(ctx, string(r.UID), string(s.NamespaceUID), parseResourceVersion(r.TrainJob), s.Namespace, s.Name,
 		sanitize(s.Runtime), sanitize(string(s.State)), sanitize(s.Reason),
 		s.Nodes, s.Restarts, s.Progress, timeToMicros(s.Created), timeToMicros(s.Started), timeToMicros(s.Finished),
 		deleted, string(s.DeletionReason),

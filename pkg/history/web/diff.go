@@ -73,7 +73,7 @@ func renderDiff(records []*history.Record) ([]byte, error) {
 	add("Queue time", formatSeconds(a.QueueSeconds), formatSeconds(b.QueueSeconds))
 	add("Run time", formatSeconds(a.RunSeconds), formatSeconds(b.RunSeconds))
 
-	if sourceA, sourceB := inspect.GetSource(a.Job), inspect.GetSource(b.Job); sourceA.Command != "" || sourceB.Command != "" {
+	if sourceA, sourceB := inspect.GetSource(a.TrainJob), inspect.GetSource(b.TrainJob); sourceA.Command != "" || sourceB.Command != "" {
 		add("Command", sourceA.Command, sourceB.Command)
 		add("Commit", sourceA.Revision(), sourceB.Revision())
 	}

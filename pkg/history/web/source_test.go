@@ -11,14 +11,14 @@ import (
 
 func TestSourceOnPages(t *testing.T) {
 	change := makePopulatedChange(t, "llama", "text")
-	change.Job.Annotations = map[string]string{
+	change.TrainJob.Annotations = map[string]string{
 		trainer.AnnotationRunCommand:  "train.py '<b>' --token abc",
 		trainer.AnnotationGitCommit:   strings.Repeat("4a21", 10),
 		trainer.AnnotationGitModified: "true",
 		trainer.AnnotationSubmitter:   "alice",
 		trainer.AnnotationWorkdir:     "results:gpt",
 	}
-	change.Summary = history.NewSummary(change.Job)
+	change.Summary = history.NewSummary(change.TrainJob)
 	server := newTestServer(t, change, makePopulatedChange(t, "bert", "text"))
 
 	const command = "train.py &#39;&lt;b&gt;&#39; --token (masked)"

@@ -116,8 +116,8 @@ func TestHistoryForgedSnapshots(t *testing.T) {
 
 	t.Run("a snapshot with another tenant's owner or digest is ignored", func(t *testing.T) {
 		target := server.createAndWaitForRecord(t, victim, "target")
-		forgeSnapshot(t, attacker.namespace, target.Job, "target", "sha256:forged", "image: forged")
-		forgeSnapshot(t, attacker.namespace, own.Job, "digest", target.Digest, "image: forged")
+		forgeSnapshot(t, attacker.namespace, target.TrainJob, "target", "sha256:forged", "image: forged")
+		forgeSnapshot(t, attacker.namespace, own.TrainJob, "digest", target.Digest, "image: forged")
 		server.createAndWaitForRecord(t, victim, "barrier") // its snapshot is observed after the forged snapshots
 		got := server.waitUntil(t, victim, "target", "", func(*history.Record) bool { return true })
 		if got.Snapshot != target.Snapshot || got.Digest != runtimesnapshot.Digest(got.Snapshot) {
@@ -125,7 +125,7 @@ func TestHistoryForgedSnapshots(t *testing.T) {
 		}
 	})
 	t.Run("a NUL byte in an annotation does not block database writes", func(t *testing.T) {
-		forgeSnapshot(t, attacker.namespace, own.Job, "nul", "\x00", "image: forged")
+		forgeSnapshot(t, attacker.namespace, own.TrainJob, "nul", "\x00", "image: forged")
 		server.createAndWaitForRecord(t, victim, "later")
 	})
 	t.Run("readiness fails while writes fail", func(t *testing.T) {
@@ -169,7 +169,7 @@ func TestHistoryLargeObjects(t *testing.T) {
 	env.DeleteTrainJob(t, victim.namespace, "old")
 	server.waitUntil(t, victim, "old", "a deletion time", func(r *history.Record) bool { return !r.Deleted.IsZero() })
 
-	job := server.createAndWaitForRecord(t, attacker, "a").Job
+	job := server.createAndWaitForRecord(t, attacker, "a").TrainJob
 	forgeSnapshot(t, attacker.namespace, job, "large", "", "a: "+rand.String(1_000_000))
 	server.waitForMetric(t, fmt.Sprintf(`trainjob_history_dropped_updates_total{namespace=%q,reason="too_large"}`, attacker.namespace))
 	const events = 4

@@ -55,7 +55,7 @@ func TestHistoryDurations(t *testing.T) {
 		t.Parallel()
 		waitForPhase := func(phase timeline.Phase) {
 			server.waitForRecord(t, user, namespace, "deleted", func(r *history.Record) string {
-				if all := phases(r); len(all) == 0 || all[len(all)-1] != phase || time.Since(r.Job.Status.LastTransitionTime.Time) < time.Second {
+				if all := phases(r); len(all) == 0 || all[len(all)-1] != phase || time.Since(r.TrainJob.Status.LastTransitionTime.Time) < time.Second {
 					return fmt.Sprintf("got phases %v, want the last phase to be %s for at least 1s", all, phase)
 				}
 				return ""

@@ -108,10 +108,10 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster.Client, name stri
 
 	indexes := inspect.GetIndexes(objects)
 	pods := l.Pods(objects, indexes)
-	started := l.Containers(objects.Job, pods)
+	started := l.Containers(objects.TrainJob, pods)
 
 	// The pod that has failed usually remains, so that its error comes last.
-	saved := l.findLogsOfDeletedPods(ctx, c, objects.Job, started)
+	saved := l.findLogsOfDeletedPods(ctx, c, objects.TrainJob, started)
 	if err := l.printSavedLogs(saved); err != nil {
 		return err
 	}
@@ -122,10 +122,10 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster.Client, name stri
 	}
 
 	if len(saved) > 0 || len(started) == 0 {
-		l.printCopyCommand(c, objects.Job)
+		l.printCopyCommand(c, objects.TrainJob)
 	}
 	if len(saved)+len(started) == 0 {
-		return l.newNoLogsError(c, objects.Job, pods)
+		return l.newNoLogsError(c, objects.TrainJob, pods)
 	}
 	if !complete {
 		return cmdutil.ErrAlreadyReported

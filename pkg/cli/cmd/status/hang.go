@@ -29,7 +29,7 @@ func findHang(ctx context.Context, c *cluster.Client, objects *inspect.Objects) 
 	i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool {
 		return cluster.HasWorkerHook(pod) && pod.DeletionTimestamp == nil && cluster.GetContainerStatus(pod, trainer.ContainerNode).State.Running != nil
 	})
-	if i < 0 || objects.Job.Status.State != trainer.TrainJobRunning {
+	if i < 0 || objects.TrainJob.Status.State != trainer.TrainJobRunning {
 		return "", nil
 	}
 
@@ -43,7 +43,7 @@ func findHang(ctx context.Context, c *cluster.Client, objects *inspect.Objects) 
 		return "", errors.New("permission to create pods/exec is required")
 	}
 	if err != nil && time.Now().After(deadline) { // The connection can time out just before the context does.
-		return "", fmt.Errorf(`timed out after %s; "kubectl trainjob stacks %s %s" waits longer`, hangCheckTimeout, objects.Job.Name, c.Scope())
+		return "", fmt.Errorf(`timed out after %s; "kubectl trainjob stacks %s %s" waits longer`, hangCheckTimeout, objects.TrainJob.Name, c.Scope())
 	}
 
 	return textutil.FirstLine(redact.Sanitize(samples.NewReport(workers).Hang)), nil

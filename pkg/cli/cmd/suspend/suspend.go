@@ -109,7 +109,7 @@ func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client
 // rejectIfKueueManages returns an error if the TrainJob has a Workload. Kueue reverts a change of
 // spec.suspend, but only after the pods have stopped.
 func rejectIfKueueManages(ctx context.Context, c *cluster.Client, job *trainer.TrainJob, operation string) error {
-	objects := &inspect.Objects{Job: job}
+	objects := &inspect.Objects{TrainJob: job}
 	err := c.ReadWorkload(ctx, objects)
 	if cluster.IgnoreForbidden(err) != nil && !apierrors.IsNotFound(err) {
 		return err
