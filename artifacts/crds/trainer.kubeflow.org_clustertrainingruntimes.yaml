@@ -49,8 +49,9 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec defines the runtime. Updates do not affect existing
-              TrainJobs, which use a snapshot of the runtime.
+            description: |-
+              spec defines the runtime. Updates do not change the TrainJobs that already have a snapshot of the runtime, but can make
+              Kueue requeue them.
             minProperties: 1
             properties:
               mlPolicy:
@@ -61,8 +62,8 @@ spec:
                     properties:
                       numProcPerNode:
                         default: 1
-                        description: numProcPerNode is the number of processes per
-                          training pod.
+                        description: numProcPerNode is the default number of processes
+                          per training pod.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
@@ -85,8 +86,9 @@ spec:
                         type: string
                       numProcPerNode:
                         default: 1
-                        description: numProcPerNode is the number of slots per training
-                          pod in the hostfile.
+                        description: |-
+                          numProcPerNode is the default number of slots per training pod in the hostfile. If it is 1, a pod with GPUs gets one
+                          slot per GPU.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
@@ -306,8 +308,8 @@ spec:
               scheduling:
                 description: |-
                   scheduling enables gang scheduling with kube-scheduler. If it is an empty object, all pods that start
-                  together with the trainer job form a single gang. It requires Kubernetes 1.37 or later with the
-                  GenericWorkload feature gate, and cannot be combined with podGroupPolicy.
+                  together with the trainer job, or with the MPI workers if the launcher waits for them, form a single gang. It requires
+                  Kubernetes 1.37 or later with the GenericWorkload feature gate, and cannot be combined with podGroupPolicy.
                 properties:
                   disruptionMode:
                     description: disruptionMode specifies whether preemption evicts

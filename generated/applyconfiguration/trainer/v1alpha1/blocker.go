@@ -16,8 +16,8 @@ type BlockerApplyConfiguration struct {
 	// reason is a brief CamelCase reason, such as Unschedulable, ImagePullBackOff or QuotaExceeded. The reason that
 	// Kubernetes reports is used if there is one.
 	Reason *string `json:"reason,omitempty"`
-	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its pods, a PodGroup
-	// that cannot be scheduled, or a Pod that cannot become ready or finish.
+	// kind is the kind of the object: a JobSet that cannot create its Jobs or has not reported their result, a Job that cannot
+	// create its pods, a PodGroup that cannot be scheduled, or a Pod that cannot become ready or finish.
 	Kind *string `json:"kind,omitempty"`
 	// name is the name of the object, which is in the TrainJob's namespace.
 	Name *string `json:"name,omitempty"`

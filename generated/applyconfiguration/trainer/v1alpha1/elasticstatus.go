@@ -16,7 +16,7 @@ type ElasticStatusApplyConfiguration struct {
 	// selector is the label selector of the training pods, in string form, for the scale subresource.
 	Selector *string `json:"selector,omitempty"`
 	// message explains why status.resources.numNodes differs from spec.trainer.numNodes. It is empty if they match, or
-	// while scaling is in progress.
+	// while scaling is in progress or the TrainJob is suspended.
 	Message *string `json:"message,omitempty"`
 }
 

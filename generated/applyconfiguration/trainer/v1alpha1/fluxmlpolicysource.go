@@ -9,7 +9,7 @@ package v1alpha1
 //
 // FluxMLPolicySource configures Flux.
 type FluxMLPolicySourceApplyConfiguration struct {
-	// numProcPerNode is the number of processes per training pod.
+	// numProcPerNode is the default number of processes per training pod.
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`
 }
 

@@ -11,12 +11,14 @@ package v1alpha1
 type JobStatusApplyConfiguration struct {
 	// name is the name of the replicated job.
 	Name *string `json:"name,omitempty"`
-	// ready is the number of Jobs whose pods are all ready or completed.
+	// ready is the number of Jobs whose pods are all ready or completed. In a Kueue queue, a TrainJob with a backoffLimit also
+	// counts the Jobs that wait to run after training.
 	Ready *int32 `json:"ready,omitempty"`
 	// succeeded is the number of Jobs that completed. In a Kueue queue, a TrainJob with a backoffLimit counts them as ready
-	// instead until it finishes, so that it keeps their quota.
+	// instead until it finishes, so that it keeps their quota. If MPI needs no workers, their replicated job reports 1.
 	Succeeded *int32 `json:"succeeded,omitempty"`
-	// failed is the number of Jobs that failed.
+	// failed is the number of Jobs that failed. With a backoffLimit, it is 0 until the TrainJob fails, and then at least one
+	// replicated job reports a failure, even if no Job has failed.
 	Failed *int32 `json:"failed,omitempty"`
 	// active is the number of Jobs with at least one pod pending or running.
 	Active *int32 `json:"active,omitempty"`

@@ -13,7 +13,8 @@ import (
 //
 // MPIMLPolicySource configures MPI.
 type MPIMLPolicySourceApplyConfiguration struct {
-	// numProcPerNode is the number of slots per training pod in the hostfile.
+	// numProcPerNode is the default number of slots per training pod in the hostfile. If it is 1, a pod with GPUs gets one
+	// slot per GPU.
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`
 	// mpiImplementation determines the environment variables and the hostfile format.
 	MPIImplementation *trainerv1alpha1.MPIImplementation `json:"mpiImplementation,omitempty"`

@@ -34,7 +34,7 @@ type PodSpecPatchApplyConfiguration struct {
 	Affinity *corev1.Affinity `json:"affinity,omitempty"`
 	// tolerations are added to the pod's, and override them for the same taint.
 	Tolerations []v1.TolerationApplyConfiguration `json:"tolerations,omitempty"`
-	// schedulingGates are appended to the pod's scheduling gates, without duplicates.
+	// schedulingGates is merged into the pod's scheduling gates by name.
 	SchedulingGates []corev1.PodSchedulingGate `json:"schedulingGates,omitempty"`
 	// schedulerName overrides the pod's scheduler name.
 	SchedulerName *string `json:"schedulerName,omitempty"`

@@ -5,6 +5,7 @@
 package v1alpha1
 
 import (
+	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -14,14 +15,15 @@ import (
 // PreflightStatus is the result of the preflight checks in a TrainJob's pods.
 type PreflightStatusApplyConfiguration struct {
 	// outcome is the most severe outcome reported by any training pod. Skipped, Pass and Warning allow training to
-	// start. With a backoffLimit, Retryable and Reschedule cause a restart, and Fatal causes the TrainJob to fail unless
-	// it has been Running before.
-	Outcome *string `json:"outcome,omitempty"`
+	// start. With a backoffLimit, Retryable is handled like any other error, and Reschedule causes a restart. Fatal, or a
+	// second Reschedule without a node fault, fails the TrainJob unless it has been Running before.
+	Outcome *trainerv1alpha1.PreflightOutcome `json:"outcome,omitempty"`
 	// reason is the CamelCase reason of the first report with this outcome.
 	Reason *string `json:"reason,omitempty"`
 	// message is the human-readable message of the first report with this outcome.
 	Message *string `json:"message,omitempty"`
-	// nodes lists up to 20 Kubernetes nodes that reported this outcome. It is empty for Skipped and Pass.
+	// nodes lists up to 20 Kubernetes nodes that reported this outcome for a problem of their own, rather than that of a peer
+	// or of the whole group. It is empty for Skipped and Pass.
 	Nodes []string `json:"nodes,omitempty"`
 	// attempt is the number of the attempt in which the checks ran, starting at 1.
 	Attempt *int32 `json:"attempt,omitempty"`
@@ -38,7 +40,7 @@ func PreflightStatus() *PreflightStatusApplyConfiguration {
 // WithOutcome sets the Outcome field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Outcome field is set to the value of the last call.
-func (b *PreflightStatusApplyConfiguration) WithOutcome(value string) *PreflightStatusApplyConfiguration {
+func (b *PreflightStatusApplyConfiguration) WithOutcome(value trainerv1alpha1.PreflightOutcome) *PreflightStatusApplyConfiguration {
 	b.Outcome = &value
 	return b
 }

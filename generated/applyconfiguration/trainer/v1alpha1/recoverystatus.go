@@ -23,11 +23,11 @@ type RecoveryStatusApplyConfiguration struct {
 	// nodes, and prefer not to use the last three of the others.
 	Nodes []AvoidedNodeApplyConfiguration `json:"nodes,omitempty"`
 	// backoffStep is internal. It determines the backoff, and is the number of attempts that have
-	// failed since an attempt last ran for ten minutes, excluding disruptions after the first minute.
+	// failed since an attempt last ran for ten minutes, excluding uncounted failures after the first minute.
 	BackoffStep *int32 `json:"backoffStep,omitempty"`
 	// toleratedFailures is internal. It is the number of recent attempts that were not counted
-	// because of a deleted pod, a node fault or a suspected disruption. After 16, such attempts count
-	// toward backoffLimit.
+	// because of a deleted pod, a node fault, a suspected disruption, or an error in an elastic attempt that survived a
+	// disruption. After 16, such attempts count toward backoffLimit.
 	ToleratedFailures *int32 `json:"toleratedFailures,omitempty"`
 	// preflightRescheduled is internal. It is true if a preflight check has caused a restart since
 	// the training pods were last ready.

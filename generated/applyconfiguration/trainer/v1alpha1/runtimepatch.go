@@ -16,7 +16,7 @@ type RuntimePatchApplyConfiguration struct {
 	// manager identifies the owner of this entry. It is a domain-prefixed path, such as
 	// "kueue.x-k8s.io/manager".
 	Manager *string `json:"manager,omitempty"`
-	// time is when the entry last changed. It is set by the webhook and is for informational purposes only.
+	// time is when the entry last changed. The webhook sets it unless the client does. It is only informational.
 	Time *v1.Time `json:"time,omitempty"`
 	// trainingRuntimeSpec is the patch to apply. Its structure mirrors the runtime's spec.
 	TrainingRuntimeSpec *TrainingRuntimeSpecPatchApplyConfiguration `json:"trainingRuntimeSpec,omitempty"`

@@ -11,9 +11,10 @@ import (
 // TrainerApplyConfiguration represents a declarative configuration of the Trainer type for use
 // with apply.
 //
-// Trainer configures the `node` container of the trainer job.
+// Trainer configures the `node` container of the trainer job and, except for command and args, that of MPI workers.
 //
-// It is immutable. The CRD treats empty and absent values as equal, because Go clients drop empty
+// It is immutable, except for numNodes of an elastic TrainJob.
+// The CRD treats empty and absent values as equal, because Go clients drop empty
 // values; the webhook enforces immutability for the fields that CEL rules cannot compare.
 type TrainerApplyConfiguration struct {
 	// image replaces the container's image.
@@ -27,7 +28,8 @@ type TrainerApplyConfiguration struct {
 	Env []v1.EnvVarApplyConfiguration `json:"env,omitempty"`
 	// numNodes is the number of training pods. It is the total across the replicas
 	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
-	// changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
+	// changed within the bounds in status.elastic, except while it is admitted by Kueue, and the webhook defaults it to the
+	// runtime's value. With MPI, it counts the workers instead, plus the launcher if runLauncherAsNode is true.
 	NumNodes *int32 `json:"numNodes,omitempty"`
 	// resourcesPerNode is merged into the container's resources by resource name. Quantities can be strings or
 	// numbers, and must not be negative.
@@ -37,7 +39,7 @@ type TrainerApplyConfiguration struct {
 	// same name. This field cannot be set on a TrainJob managed by Kueue.
 	ResourceClaimsPerNode []TrainerResourceClaimApplyConfiguration `json:"resourceClaimsPerNode,omitempty"`
 	// numProcPerNode is the number of processes per training pod. The default depends on the framework. For
-	// PyTorch, it is `auto` if GPUs are requested, and the number of CPUs otherwise.
+	// PyTorch, it is `auto` with GPUs or resource claims, and the number of CPUs otherwise. JAX and XGBoost ignore it.
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`
 }
 

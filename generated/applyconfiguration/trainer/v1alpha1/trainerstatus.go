@@ -17,7 +17,7 @@ type TrainerStatusApplyConfiguration struct {
 	ProgressPercentage *int32 `json:"progressPercentage,omitempty"`
 	// estimatedRemainingSeconds is the estimated number of seconds until training finishes.
 	EstimatedRemainingSeconds *int32 `json:"estimatedRemainingSeconds,omitempty"`
-	// metrics lists the model's metrics, as reported by the training code.
+	// metrics lists the model's metrics, as reported by the training code. The progress server keeps at most 64.
 	Metrics []MetricApplyConfiguration `json:"metrics,omitempty"`
 	// lastUpdatedTime is when these values were observed.
 	LastUpdatedTime *v1.Time `json:"lastUpdatedTime,omitempty"`

@@ -20,7 +20,8 @@ import (
 type TrainingRuntimeApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration    `json:""`
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// spec defines the runtime. Updates do not affect existing TrainJobs, which use a snapshot of the runtime.
+	// spec defines the runtime. Updates do not change the TrainJobs that already have a snapshot of the runtime, but can make
+	// Kueue requeue them.
 	Spec *TrainingRuntimeSpecApplyConfiguration `json:"spec,omitempty"`
 }
 

@@ -14,8 +14,8 @@ type TrainingRuntimeSpecApplyConfiguration struct {
 	// podGroupPolicy enables gang scheduling with a third-party scheduler. It is mutually exclusive with the scheduling field.
 	PodGroupPolicy *PodGroupPolicyApplyConfiguration `json:"podGroupPolicy,omitempty"`
 	// scheduling enables gang scheduling with kube-scheduler. If it is an empty object, all pods that start
-	// together with the trainer job form a single gang. It requires Kubernetes 1.37 or later with the
-	// GenericWorkload feature gate, and cannot be combined with podGroupPolicy.
+	// together with the trainer job, or with the MPI workers if the launcher waits for them, form a single gang. It requires
+	// Kubernetes 1.37 or later with the GenericWorkload feature gate, and cannot be combined with podGroupPolicy.
 	Scheduling *SchedulingApplyConfiguration `json:"scheduling,omitempty"`
 	// runPolicy provides default limits for TrainJobs. They are copied to a TrainJob's
 	// status.lifecycle when its runtime snapshot is first created, so later changes do not affect existing TrainJobs.

@@ -10,15 +10,16 @@ package v1alpha1
 // TrainJobSpec defines the desired state of a TrainJob.
 type TrainJobSpecApplyConfiguration struct {
 	// runtimeRef refers to the runtime that the TrainJob is based on. The controller takes a snapshot of
-	// the runtime when it first reconciles the TrainJob, so later changes to the runtime have no effect.
-	// The field is immutable.
+	// the runtime as soon as it exists and is valid. Later changes to the runtime do not change the TrainJob, but can make
+	// Kueue requeue it. The field is immutable.
 	RuntimeRef *RuntimeRefApplyConfiguration `json:"runtimeRef,omitempty"`
 	// initializer configures the steps that download the dataset and the model. The field is immutable.
 	Initializer *InitializerApplyConfiguration `json:"initializer,omitempty"`
 	// trainer configures the training step. It is immutable, except for numNodes of an elastic TrainJob.
 	Trainer *TrainerApplyConfiguration `json:"trainer,omitempty"`
 	// runtimePatches customize the runtime's template, with one entry per manager, applied in list order.
-	// They can be changed while the TrainJob is suspended, or in the update that suspends or resumes it.
+	// They can be changed while the TrainJob is suspended, or in the update that suspends or resumes it. Once the TrainJob has
+	// started, only the pods' labels, annotations, nodeSelector, tolerations and schedulingGates can change.
 	RuntimePatches []RuntimePatchApplyConfiguration `json:"runtimePatches,omitempty"`
 	// suspend specifies whether the TrainJob is suspended. Suspending a running TrainJob deletes its pods.
 	// Defaults to false.
@@ -28,7 +29,8 @@ type TrainJobSpecApplyConfiguration struct {
 	ManagedBy *string `json:"managedBy,omitempty"`
 	// ttlSecondsAfterFinished is the number of seconds after which a finished TrainJob and all objects
 	// that it owns are deleted. If set to zero, the TrainJob is deleted as soon as it finishes. Defaults to the value in
-	// the runtime's runPolicy; if neither is set, the TrainJob is not deleted automatically. The field is immutable.
+	// the runtime's runPolicy; if neither is set, the TrainJob is not deleted automatically. It has no effect with MultiKueue.
+	// The field is immutable.
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 	// activeDeadlineSeconds is the number of seconds after which an unfinished TrainJob fails with reason
 	// DeadlineExceeded. The duration is relative to the creation time and includes time spent suspended, unless
@@ -38,14 +40,15 @@ type TrainJobSpecApplyConfiguration struct {
 	// progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
 	// With a backoffLimit, this is a counted failure; otherwise the TrainJob fails. Training is stalled if its pods are
 	// no longer ready, if it has stopped reporting progress, or if the worker hook finds a PyTorch worker waiting in one
-	// collective. Defaults to the value in the runtime's runPolicy; if neither is set, a stalled TrainJob is not stopped.
-	// The field is immutable.
+	// collective while no other advances. Defaults to the value in the runtime's runPolicy; if neither is set, a stalled
+	// TrainJob is not stopped. With MultiKueue, only the runtime's value applies. The field is immutable.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 	// backoffLimit is the number of retries before the TrainJob fails. Each counted failure uses one retry, and restarts all
-	// pods. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
+	// pods. Disruptions, such as node drains and lost nodes, cause a restart but are not counted. Defaults to
 	// the value in the runtime's runPolicy; if neither is set, only the runtime's Job and JobSet policies apply. If a limit
 	// is in effect, it can be changed until the TrainJob finishes, but it cannot be added or removed. It cannot be combined
-	// with a JobSet failurePolicy.
+	// with a JobSet failurePolicy, and has no effect with an external runtime. With MultiKueue, only the runtime's
+	// value applies.
 	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 }
 
