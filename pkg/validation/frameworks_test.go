@@ -35,7 +35,7 @@ func TestReservedEnv(t *testing.T) {
 		"flux": {runtimeWithPolicy(trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}}), "", "FLUX_VIEW_IMAGE PET_NNODES"},
 		"none": {makeRuntime(builders.PlainSpec()), "", "PET_NNODES JAX_PROCESS_ID DMLC_TASK_ID OMPI_MCA_plm_rsh_args"},
 	} {
-		for _, variable := range strings.Fields(c.reserved) {
+		for variable := range strings.FieldsSeq(c.reserved) {
 			t.Run(name+" rejects "+variable, func(t *testing.T) {
 				review := ValidateCreate(makeTrainJob(`spec: {trainer: {env: [{name: `+variable+`, value: "1"}]}}`), c.runtime)
 				if len(review.Errors) != 1 || review.Errors[0].Field != "spec.trainer.env[0].name" || !strings.Contains(review.Errors[0].Detail, variable) {
@@ -43,7 +43,7 @@ func TestReservedEnv(t *testing.T) {
 				}
 			})
 		}
-		for _, variable := range strings.Fields(c.free) {
+		for variable := range strings.FieldsSeq(c.free) {
 			t.Run(name+" accepts "+variable, func(t *testing.T) {
 				expectValid(t, variable, ValidateCreate(makeTrainJob(`spec: {trainer: {env: [{name: `+variable+`, value: "1"}]}}`), c.runtime))
 			})

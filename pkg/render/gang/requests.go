@@ -1,6 +1,8 @@
 package gang
 
 import (
+	"maps"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/component-helpers/resource"
 )
@@ -34,9 +36,7 @@ func podRequests(spec *corev1.PodSpec) corev1.ResourceList {
 func withDefaults(list, defaults corev1.ResourceList) corev1.ResourceList {
 	all := corev1.ResourceList{}
 	for _, quantities := range []corev1.ResourceList{defaults, list} {
-		for name, quantity := range quantities {
-			all[name] = quantity
-		}
+		maps.Copy(all, quantities)
 	}
 	return all
 }

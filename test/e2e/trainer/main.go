@@ -79,7 +79,7 @@ func (o options) checkFiles() error {
 	if o.needs == "" {
 		return nil
 	}
-	for _, need := range strings.Split(o.needs, ",") {
+	for need := range strings.SplitSeq(o.needs, ",") {
 		name, want, _ := strings.Cut(need, "=")
 		got, err := os.ReadFile(name)
 		if err != nil {

@@ -53,7 +53,7 @@ func render(t *testing.T, path string) []document {
 		return all.([]document)
 	}
 	var all []document
-	for _, text := range strings.Split(env.Kubectl(t, "kustomize", path), "\n---\n") {
+	for text := range strings.SplitSeq(env.Kubectl(t, "kustomize", path), "\n---\n") {
 		d := document{text: text}
 		head, _, _ := strings.Cut(text, "\nspec:\n") // skip the spec, which is long for CRDs; kustomize sorts the keys
 		if err := yaml.Unmarshal([]byte(head), &d); err != nil {

@@ -7,6 +7,7 @@ package gang
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"testing"
 	"time"
@@ -73,9 +74,7 @@ func createNamespaceWithNodesOfSize(t *testing.T, size corev1.ResourceList, labe
 	for i, extra := range labels {
 		name := fmt.Sprintf("%s-%d", ns, i)
 		all := map[string]string{dedicatedLabel: ns}
-		for key, value := range extra {
-			all[key] = value
-		}
+		maps.Copy(all, extra)
 		if err := env.Cluster.AddNode(t.Context(), name, all, size); err != nil {
 			t.Fatal(err)
 		}

@@ -164,9 +164,7 @@ func (m mutator) mutateList(v []any) any {
 // mutateMap returns a copy of a map with one malformed entry or many additional entries.
 func (m mutator) mutateMap(v map[string]any) any {
 	more := map[string]any{}
-	for key, value := range v {
-		more[key] = value
-	}
+	maps.Copy(more, v)
 	if m.rng.IntN(2) == 0 {
 		text := pick(m.rng, malformedStrings("key")).(string)
 		more[text] = pick(m.rng, malformedStrings("value"))

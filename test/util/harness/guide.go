@@ -178,7 +178,7 @@ func ExpectOutput(t *testing.T, output, documented string) {
 	rest := strings.Split(output, "\n")
 	for line := range strings.Lines(documented) {
 		var pattern []string
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			pattern = append(pattern, strings.ReplaceAll(regexp.QuoteMeta(word), "…", ".*"))
 		}
 		expression := regexp.MustCompile(`^\s*` + strings.Join(pattern, `\s+`) + `\s*$`)

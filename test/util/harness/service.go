@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"sync"
 )
@@ -48,9 +49,7 @@ func (s *Service) Served() map[string]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	served := map[string]int{}
-	for backend, n := range s.served {
-		served[backend] = n
-	}
+	maps.Copy(served, s.served)
 	return served
 }
 

@@ -37,7 +37,7 @@ func runIdle(e Environment) int {
 	}
 	err := errors.Join(createCgroups(filepath.Base(e.Dir), "n1"), os.Mkdir(group, 0o755), child.Start())
 	if err == nil {
-		err = os.WriteFile(filepath.Join(group, "cgroup.procs"), []byte(fmt.Sprint(child.Process.Pid)), 0o644)
+		err = os.WriteFile(filepath.Join(group, "cgroup.procs"), fmt.Append(nil, child.Process.Pid), 0o644)
 	}
 	if err != nil {
 		return reportError(err)

@@ -195,7 +195,7 @@ func normalizeImageNames() error {
 	if err != nil {
 		return fmt.Errorf("failed to list images: %w", err)
 	}
-	for _, name := range strings.Fields(string(out)) {
+	for name := range strings.FieldsSeq(string(out)) {
 		if strings.Contains(name, "/") || strings.HasPrefix(name, "sha256:") {
 			continue
 		}
