@@ -42,7 +42,9 @@ type historyServer struct {
 // installHistory applies the manifests with the tls and logs components, and returns the container arguments.
 func installHistory(t *testing.T) (args []string) {
 	t.Helper()
-	dir := t.TempDir()
+	// Kustomize resolves symbolic links before it follows a relative path.
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	harness.Must(t, err)
 	base, err := filepath.Rel(dir, filepath.Join(harness.SourceDir(), "artifacts", "history"))
 	if err != nil {
 		t.Fatal(err)

@@ -172,7 +172,9 @@ func TestSDKVersionConfigMap(t *testing.T) {
 // writeOverlay writes a kustomization that adds components to artifacts/deploy, and returns its directory.
 func writeOverlay(t *testing.T, components ...string) string {
 	t.Helper()
-	dir := t.TempDir()
+	// Kustomize resolves symbolic links before it follows a relative path.
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	harness.Must(t, err)
 	relative := func(elem ...string) string {
 		path, err := filepath.Rel(dir, harness.ArtifactPath(elem...))
 		if err != nil {
