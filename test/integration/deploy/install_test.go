@@ -114,7 +114,8 @@ for role in lookups crd; do kubectl create clusterrolebinding $role --clusterrol
 deployment.apps/jobset-controller-manager serverside-applied
 …/trainjobs.trainer.kubeflow.org created
 …/trainjob-warnings created
-…/torch-distributed created`)
+…/torch-distributed created
+… torch-distributed-preflight also needs --preflight-image…`)
 	waitForLogLine(t, controller.log, "Starting workers")
 
 	log := readFile(t, controller.log)
