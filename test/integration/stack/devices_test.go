@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/version"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	"sigs.k8s.io/yaml"
 
@@ -77,6 +78,12 @@ func publishGPUs(t *testing.T) {
 
 func TestResourceClaims(t *testing.T) {
 	t.Parallel()
+	server, err := env.Core.Discovery().ServerVersion()
+	harness.Must(t, err)
+	if version.MustParseGeneric(server.GitVersion).LessThan(version.MajorMinor(1, 34)) {
+		t.Skipf("DRA requires Kubernetes 1.34, and the cluster runs %s", server.GitVersion)
+	}
+
 	namespace, blocks := env.Namespace(t), harness.Manifests(t, "tasks/devices.md")
 	publishGPUs(t)
 	runtimeManifest, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", "runtimes", "deepspeed-distributed.yaml"))
