@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"crypto/sha256"
+	"debug/buildinfo"
 	"errors"
 	"io"
 	"os"
@@ -29,10 +30,11 @@ func packFakeBinaries(t *testing.T, amd64, arm64 string) ([]byte, v1.Hash) {
 		out: filepath.Join(dir, "out", "image.tar"), platforms: []string{"linux/amd64", "linux/arm64"},
 		version: "v1.2.3", revision: "abc", created: time.Unix(1700000000, 0).UTC(),
 	}
-	binaries := map[string]string{}
+	binaries := map[string]binary{}
 	for platform, content := range map[string]string{"linux/amd64": amd64, "linux/arm64": arm64} {
-		binaries[platform] = filepath.Join(dir, strings.ReplaceAll(platform, "/", "-"))
-		if err := os.WriteFile(binaries[platform], []byte(content), 0o600); err != nil {
+		path := filepath.Join(dir, strings.ReplaceAll(platform, "/", "-"))
+		binaries[platform] = binary{path: path, licenses: []byte("licenses of " + content)}
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,7 +42,7 @@ func packFakeBinaries(t *testing.T, amd64, arm64 string) ([]byte, v1.Hash) {
 }
 
 // packAndRead packs the binaries and returns the archive and its digest.
-func packAndRead(t *testing.T, o options, binaries map[string]string) ([]byte, v1.Hash) {
+func packAndRead(t *testing.T, o options, binaries map[string]binary) ([]byte, v1.Hash) {
 	t.Helper()
 	digest, err := pack(o, binaries)
 	if err != nil {
@@ -151,8 +153,15 @@ func checkImage(t *testing.T, image v1.Image, platform, content string) {
 	if got, err := io.ReadAll(reader); err != nil || string(got) != content {
 		t.Errorf("got binary %q, error %v; want %q", got, err, content)
 	}
+	header, err = reader.Next()
+	if err != nil || header.Name != "LICENSE" || header.Mode != 0o444 {
+		t.Fatalf("got second file %+v, error %v; want the licenses", header, err)
+	}
+	if got, err := io.ReadAll(reader); err != nil || string(got) != "licenses of "+content {
+		t.Errorf("got licenses %q, error %v; want those of binary %q", got, err, content)
+	}
 	if _, err := reader.Next(); !errors.Is(err, io.EOF) {
-		t.Errorf("Next() = %v, want EOF because the layer should contain only the binary", err)
+		t.Errorf("Next() = %v, want EOF because the layer should contain only the binary and its licenses", err)
 	}
 }
 
@@ -192,7 +201,7 @@ func TestCompileIsReproducible(t *testing.T) {
 		t.Fatal(err)
 	}
 	copied := t.TempDir()
-	for _, part := range []string{"go.mod", "go.sum", "apis", "cmd", "generated", "pkg"} {
+	for _, part := range []string{"go.mod", "go.sum", "apis", "cmd", "generated", "hack", "pkg", "LICENSE"} {
 		if out, err := exec.CommandContext(t.Context(), "cp", "-R", filepath.Join(source, part), copied).CombinedOutput(); err != nil {
 			t.Fatalf("failed to copy %s: %v\n%s", part, err, out)
 		}
@@ -207,21 +216,21 @@ func TestCompileIsReproducible(t *testing.T) {
 			}
 		}
 		o := options{source: dir, name: defaultImageName, trimPath: true, ldflags: "-s -w -X k8s.io/component-base/version.gitVersion=v1.2.3"}
-		binary, err := compile(t.Context(), o, platform, t.TempDir())
+		b, err := compile(t.Context(), o, platform, t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
-		data, err := os.ReadFile(binary)
+		data, err := os.ReadFile(b.path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if size := len(data); size > 40_000_000 {
 			t.Errorf("got binary size %d bytes, want at most 40 MB", size)
 		}
-		sums = append(sums, sha256.Sum256(data))
+		sums = append(sums, sha256.Sum256(append(data, b.licenses...)))
 	}
 	if sums[0] != sums[1] {
-		t.Error("the two builds produced different binaries")
+		t.Error("the two builds produced different binaries or licenses")
 	}
 }
 
@@ -233,13 +242,14 @@ func TestControllerImage(t *testing.T) {
 		source: filepath.Join("..", "..", ".."), ldflags: "-s -w -X k8s.io/component-base/version.gitVersion=v1.2.3", version: "v1.2.3",
 		out: filepath.Join(t.TempDir(), "image.tar"), platforms: []string{"linux/" + runtime.GOARCH},
 	}
-	binaries := map[string]string{}
+	binaries := map[string]binary{}
 	for _, platform := range o.platforms {
-		binary, err := compile(t.Context(), o, platform, t.TempDir())
+		b, err := compile(t.Context(), o, platform, t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
-		binaries[platform] = binary
+		binaries[platform] = b
+		checkLicenses(t, b)
 	}
 	data, digest := packAndRead(t, o, binaries)
 	if limit := 20_000_000 * len(o.platforms); len(data) > limit {
@@ -280,6 +290,30 @@ func TestControllerImage(t *testing.T) {
 	}
 	if !found && runtime.GOOS == "linux" {
 		t.Errorf("expected an image for %s/%s, got manifests %+v", runtime.GOOS, runtime.GOARCH, manifest.Manifests)
+	}
+}
+
+// checkLicenses compares the controller's licenses with the modules that the linker has recorded in its binary.
+func checkLicenses(t *testing.T, b binary) {
+	t.Helper()
+	info, err := buildinfo.ReadFile(b.path)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	headings := []string{
+		"Go",
+		"github.com/prometheus/client_golang/NOTICE",
+		"go.yaml.in/yaml/v2/LICENSE.libyaml",
+		"k8s.io/apimachinery/third_party/forked/golang/LICENSE",
+	}
+	for _, module := range info.Deps {
+		headings = append(headings, module.Path+"/")
+	}
+	for _, heading := range headings {
+		if !bytes.Contains(b.licenses, []byte("\n===== "+heading)) {
+			t.Errorf("the licenses have no section for %s", heading)
+		}
 	}
 }
 

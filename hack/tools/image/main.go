@@ -1,6 +1,6 @@
 // Command image builds a multi-platform container image as an OCI archive, without a container runtime. The
-// image contains a single static binary. Builds are reproducible for a given source tree, version and Go
-// toolchain. Tests also use it to build images that include a root filesystem.
+// image contains a static binary and its licenses. Builds are reproducible for a given source tree, version and
+// Go toolchain. Tests also use it to build images that include a root filesystem.
 //
 // Unlike ko, it needs no base image, which would require a registry or a Docker daemon.
 package main
@@ -32,6 +32,12 @@ type options struct {
 	version   string
 	revision  string
 	created   time.Time
+}
+
+// binary is a compiled command.
+type binary struct {
+	path     string
+	licenses []byte // licenses and notices of the code that it links
 }
 
 func main() {
@@ -73,7 +79,7 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	binaries := map[string]string{}
+	binaries := map[string]binary{}
 	for _, platform := range o.platforms {
 		if binaries[platform], err = compile(ctx, o, platform, dir); err != nil {
 			return err
@@ -92,23 +98,35 @@ func run(ctx context.Context, args []string) error {
 	return nil
 }
 
-// compile builds the binary for a platform and returns its path. With trimPath, the result does not depend on the
-// source directory or on version control metadata.
-func compile(ctx context.Context, o options, platform, dir string) (string, error) {
+// compile builds the binary for a platform and collects its licenses. With trimPath, the result does not depend on
+// the source directory or on version control metadata.
+func compile(ctx context.Context, o options, platform, dir string) (binary, error) {
 	goos, arch, ok := strings.Cut(platform, "/")
 	if !ok || goos == "" || arch == "" {
-		return "", fmt.Errorf("invalid platform %q: must be os/arch, such as linux/amd64", platform)
+		return binary{}, fmt.Errorf("invalid platform %q: must be os/arch, such as linux/amd64", platform)
 	}
-	binary := filepath.Join(dir, goos+"-"+arch, o.name)
-	cmd := exec.CommandContext(ctx, "go", "build", fmt.Sprintf("-trimpath=%t", o.trimPath), "-buildvcs=false",
-		"-ldflags", o.ldflags, "-o", binary, cmp.Or(o.pkg, "./cmd/"+o.name))
-	cmd.Dir, cmd.Stderr = o.source, os.Stderr
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+goos, "GOARCH="+arch,
+	pkg := cmp.Or(o.pkg, "./cmd/"+o.name)
+	path := filepath.Join(dir, goos+"-"+arch, o.name)
+	env := append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+goos, "GOARCH="+arch,
 		// Pin the Go settings that affect the binary. GOFLAGS must not be empty, or values set with
 		// `go env -w` would apply.
 		"GOFLAGS=-mod=readonly", "GOEXPERIMENT=", "GOFIPS140=off", "GOAMD64=v1", "GOARM64=v8.0")
-	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("failed to build the binary for %s: %w", platform, err)
+	output := func(name string, args ...string) ([]byte, error) {
+		cmd := exec.CommandContext(ctx, name, args...)
+		cmd.Dir = o.source
+		cmd.Env = env
+		cmd.Stderr = os.Stderr
+		return cmd.Output()
 	}
-	return binary, nil
+
+	_, err := output("go", "build", fmt.Sprintf("-trimpath=%t", o.trimPath), "-buildvcs=false", "-ldflags", o.ldflags, "-o", path, pkg)
+	if err != nil {
+		return binary{}, fmt.Errorf("failed to build the binary for %s: %w", platform, err)
+	}
+	licenses, err := output("hack/licenses.sh", pkg)
+	if err != nil {
+		return binary{}, fmt.Errorf("failed to collect the licenses for %s: %w", platform, err)
+	}
+
+	return binary{path: path, licenses: licenses}, nil
 }

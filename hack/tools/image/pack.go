@@ -34,7 +34,7 @@ var descriptions = map[string]string{
 }
 
 // pack writes an OCI archive with one image per platform and returns the digest of the image index.
-func pack(o options, binaries map[string]string) (v1.Hash, error) {
+func pack(o options, binaries map[string]binary) (v1.Hash, error) {
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	for _, platform := range o.platforms {
 		image, err := newImage(o, platform, binaries[platform])
@@ -71,7 +71,7 @@ func pack(o options, binaries map[string]string) (v1.Hash, error) {
 }
 
 // newImage returns an image that contains the binary, on top of the root filesystem if one is configured.
-func newImage(o options, platform, binary string) (v1.Image, error) {
+func newImage(o options, platform string, b binary) (v1.Image, error) {
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	if o.root != "" {
 		root, err := rootLayer(o.root, o.created)
@@ -82,7 +82,7 @@ func newImage(o options, platform, binary string) (v1.Image, error) {
 			return nil, err
 		}
 	}
-	content, err := binaryLayer(o.name, binary, o.created)
+	content, err := binaryLayer(o.name, b, o.created)
 	if err != nil {
 		return nil, err
 	}
@@ -173,22 +173,25 @@ func addEntry(files *tar.Writer, root, path string, modified time.Time) error {
 	return err
 }
 
-// binaryLayer returns a tar archive that contains only the binary.
-func binaryLayer(name, binary string, modified time.Time) ([]byte, error) {
-	data, err := os.ReadFile(binary)
+// binaryLayer returns a tar archive that contains the binary and its licenses.
+func binaryLayer(name string, b binary, modified time.Time) ([]byte, error) {
+	data, err := os.ReadFile(b.path)
 	if err != nil {
 		return nil, err
 	}
 	var out bytes.Buffer
 	files := tar.NewWriter(&out)
-	err = files.WriteHeader(&tar.Header{
-		Typeflag: tar.TypeReg, Name: name, Mode: 0o555, Size: int64(len(data)), ModTime: modified, Format: tar.FormatPAX,
-	})
-	if err != nil {
-		return nil, err
+	add := func(name string, mode int64, content []byte) error {
+		header := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode, Size: int64(len(content)), ModTime: modified, Format: tar.FormatPAX}
+		if err := files.WriteHeader(header); err != nil {
+			return err
+		}
+		_, err := files.Write(content)
+		return err
 	}
-	_, err = files.Write(data)
-	return out.Bytes(), errors.Join(err, files.Close())
+
+	err = errors.Join(add(name, 0o555, data), add("LICENSE", 0o444, b.licenses), files.Close())
+	return out.Bytes(), err
 }
 
 // writeArchive writes a directory to a tar file, sorted by name and with a fixed modification time.
