@@ -15,8 +15,6 @@ jobs:
   acceptance:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    env:
-      VERSION: v0.1.0 # The image tag in artifacts/deploy.
     steps:
     - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
       with:
@@ -25,6 +23,9 @@ jobs:
       with:
         go-version: "1.26"
         check-latest: true
+    - name: Read the image tag that the manifests use
+      run: |
+        sed -n 's/^appVersion: /VERSION=/p' artifacts/chart/Chart.yaml >>"$GITHUB_ENV"
     - name: Free disk space for the PyTorch image
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
     - name: Create a cluster with one node

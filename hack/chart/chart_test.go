@@ -228,6 +228,7 @@ func TestValues(t *testing.T) {
 		keepPolicy = `{.metadata.annotations.helm\.sh/resource-policy}`
 		team       = "{.metadata.labels.team}"
 	)
+	version := loadChart(t, chartDir).Metadata.AppVersion
 	for _, tc := range []struct{ values, key, path, want string }{
 		{"", crdKey, keepPolicy, "keep"},
 		{"crds: {keep: false}", crdKey, keepPolicy, ""},
@@ -262,7 +263,7 @@ func TestValues(t *testing.T) {
 			"monitoring: {dashboard: {enabled: true, namespace: grafana}}", "ConfigMap grafana/trainjob-controller-dashboard",
 			"{.metadata.labels.grafana_dashboard} {.data.*}", "1 " + string(readFile(t, artifactsDir, "monitoring", "dashboard.json")),
 		},
-		{"{image: {repository: example.com/ml/controller}, history: {enabled: true}}", historyKey, "{..image}", "example.com/ml/trainjob-history:v0.1.0"},
+		{"{image: {repository: example.com/ml/controller}, history: {enabled: true}}", historyKey, "{..image}", "example.com/ml/trainjob-history:" + version},
 		{"{image: {tag: dev}, history: {enabled: true}}", historyKey, "{..image}", "trainjob-history:dev"},
 		{"image: {tag: dev}", controllerKey, "{..preflight-image}", "preflight:dev"},
 		{"history: {enabled: true, persistence: {size: 1Gi}}", historyKey, "{..args[-1]}", "--retention-size=0.5Gi"},

@@ -40,7 +40,8 @@ func TestExistingCluster(t *testing.T) {
 
 	t.Run("reports the results and cleans up", func(t *testing.T) {
 		out, err := command(t, testCluster.Kubeconfig(), "TTL|Preflight").CombinedOutput()
-		want := regexp.MustCompile(`(?s)Controller +trainjob-controller:v0.1.0\n.*MESSAGE\nTTL +passed .*\nPreflight +skipped `)
+		image := regexp.QuoteMeta("trainjob-controller:" + testbed.Version())
+		want := regexp.MustCompile(`(?s)Controller +` + image + `\n.*MESSAGE\nTTL +passed .*\nPreflight +skipped `)
 		if err != nil || !want.Match(out) {
 			t.Errorf("got error %v, want a report that matches %s:\n%s", err, want, out)
 		}

@@ -62,8 +62,8 @@ func images(previousSource string) []testbed.Image {
 	old.Version, old.Source = previousVersion, previousSource
 	return append(testbed.BaseImages(), old,
 		testbed.Image{Name: "trainer", Version: "v1.0.0", Package: "./test/e2e/trainer", User: testbed.Root},
-		testbed.Image{Name: "trainjob-history", Version: testbed.Version, Package: "./cmd/trainjob-history", User: testbed.NonRoot},
-		testbed.Image{Name: "preflight", Version: testbed.Version, Package: "./cmd/preflight", User: testbed.NonRoot},
+		testbed.Image{Name: "trainjob-history", Version: testbed.Version(), Package: "./cmd/trainjob-history", User: testbed.NonRoot},
+		testbed.Image{Name: "preflight", Version: testbed.Version(), Package: "./cmd/preflight", User: testbed.NonRoot},
 	)
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 
@@ -16,14 +17,22 @@ import (
 )
 
 const (
-	// Version is the image tag that artifacts/deploy refers to.
-	Version = "v0.1.0"
-
 	// Root is the value of Image.User for the root user.
 	Root = "0:0"
 	// NonRoot is the value of Image.User for an unprivileged user.
 	NonRoot = "65532:65532"
 )
+
+// Version returns the image tag that artifacts/deploy refers to. It panics if the manifest has none.
+func Version() string {
+	manifest, err := os.ReadFile(harness.ArtifactPath("deploy", "base", "deployment.yaml"))
+	match := regexp.MustCompile(`image: trainjob-controller:(\S+)`).FindSubmatch(manifest)
+	if match == nil {
+		panic(fmt.Sprintf("found no image tag in the controller's Deployment (error: %v)", err))
+	}
+
+	return string(match[1])
+}
 
 // Image describes a container image that hack/tools/image builds from one Go package.
 type Image struct {
@@ -36,7 +45,7 @@ type Image struct {
 
 // ControllerImage returns the controller's image, built from this source tree.
 func ControllerImage() Image {
-	return Image{Name: "trainjob-controller", Version: Version, Package: "./cmd/trainjob-controller", User: NonRoot}
+	return Image{Name: "trainjob-controller", Version: Version(), Package: "./cmd/trainjob-controller", User: NonRoot}
 }
 
 // BaseImages returns the sandbox image, the controller's image and DebianImage.
