@@ -2,12 +2,15 @@ package jobset
 
 import (
 	"testing"
+	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
@@ -25,7 +28,8 @@ func TestDecideResume(t *testing.T) {
 		outdated = podinfo.Job{Suspended: true, TemplateGeneration: "1"}
 		partial  = podinfo.Job{Suspended: true, TemplateGeneration: "2", Succeeded: 1}
 		running  = podinfo.Job{TemplateGeneration: "1"}
-		finished = podinfo.Job{Suspended: true, Finished: true, TemplateGeneration: "1", Succeeded: 1}
+		finished = podinfo.Job{Suspended: true, Finished: true, SuccessCriteriaMet: true, TemplateGeneration: "1", Succeeded: 1}
+		failed   = podinfo.Job{Finished: true, Failed: true, Succeeded: 1}
 		deleting = podinfo.Job{Suspended: true, Identity: podinfo.Identity{DeletionTimestamp: &metav1.Time{Time: builders.Epoch}}}
 	)
 	for name, tc := range map[string]struct {
@@ -43,6 +47,35 @@ func TestDecideResume(t *testing.T) {
 		"a Job is not suspended yet":          {jobs: []*podinfo.Job{child("init", running)}, want: actionNone},
 		"a Job is being deleted":              {jobs: []*podinfo.Job{child("init", deleting)}, want: actionNone},
 		"a Job has an unknown replicated job": {jobs: []*podinfo.Job{child("init", current), child("other", outdated)}, want: actionResume},
+		"one training replica exited with code 0 at the suspension": {
+			jobs: []*podinfo.Job{child("init", finished), child("node", finished), child("node", current)},
+			want: actionRecreateJobs,
+		},
+		"a finished training replica is kept while its peer can still finish": {
+			jobs: []*podinfo.Job{child("init", finished), child("node", finished), child("node", running)},
+			want: actionNone,
+		},
+		"a failed training replica is kept": {
+			jobs: []*podinfo.Job{child("init", finished), child("node", failed), child("node", current)},
+			want: actionResume,
+		},
+		"a training replica with succeeded pods is not suspended yet": {
+			jobs: []*podinfo.Job{child("init", finished), child("node", podinfo.Job{Succeeded: 1}), child("node", current)},
+			want: actionNone,
+		},
+		"a finished replica of an unfinished initializer is kept": {
+			jobs:   []*podinfo.Job{child("init", finished), child("init", current)},
+			jobSet: func(js *jobset.JobSet) { js.Spec.ReplicatedJobs[0].Replicas = 2 },
+			want:   actionResume,
+		},
+		"a user has annotated a JobSet without a trainer as elastic": {
+			jobs: []*podinfo.Job{child("init", current)},
+			jobSet: func(js *jobset.JobSet) {
+				js.Annotations[trainjob.AnnotationElasticNodes] = "2:6"
+				js.Spec.ReplicatedJobs = js.Spec.ReplicatedJobs[:1]
+			},
+			want: actionResume,
+		},
 		"the Jobs are in another cluster": {
 			jobSet: func(js *jobset.JobSet) { js.Spec.ManagedBy = new("kueue.x-k8s.io/multikueue") },
 			want:   actionResume,
@@ -97,6 +130,53 @@ func TestDecidePreemption(t *testing.T) {
 
 			got, _ := decide(&observation{job: job, jobSet: js, children: podinfo.Children{Jobs: []*podinfo.Job{&child}}})
 			ct.Expect(t, "action", tc.want, got)
+		})
+	}
+}
+
+func TestDecideRestart(t *testing.T) {
+	job := builders.TrainJob("a")
+	ended := func(opts ...builders.JobSetOption) *jobset.JobSet {
+		js := builders.JobSet(job, opts...)
+		js.Labels = map[string]string{trainer.LabelAttempt: "1"}
+		return js
+	}
+	deleting := func(finalizer string) builders.JobSetOption {
+		return func(js *jobset.JobSet) {
+			js.DeletionTimestamp = &metav1.Time{Time: builders.Epoch}
+			js.Finalizers = []string{finalizer}
+		}
+	}
+	now := &metav1.Time{Time: builders.Epoch}
+	later := &metav1.Time{Time: now.Add(time.Minute)}
+
+	for name, tc := range map[string]struct {
+		jobSet      *jobset.JobSet
+		oldJobs     []*podinfo.Job
+		nextAttempt *metav1.Time
+		want        action
+		wantDelay   time.Duration
+	}{
+		"stalled pods do not run during the backoff": {jobSet: ended(), nextAttempt: later, want: actionDeleteJobSet},
+		"the next attempt waits for the backoff":     {nextAttempt: later, want: actionNone, wantDelay: time.Minute},
+		"a user has deleted the JobSet in the foreground": {
+			jobSet:      ended(deleting(metav1.FinalizerDeleteDependents)),
+			nextAttempt: now,
+			want:        actionDeleteJobSet,
+		},
+		"another finalizer holds the JobSet":  {jobSet: ended(deleting("example.com/backup")), nextAttempt: now, want: actionNone},
+		"old Jobs are deleted for a restart":  {oldJobs: []*podinfo.Job{{}}, nextAttempt: now, want: actionDeleteOldJobs},
+		"old Jobs are kept without a restart": {oldJobs: []*podinfo.Job{{}}, want: actionCreate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := &observation{now: now.Time, job: job.DeepCopy(), jobSet: tc.jobSet, snapshot: &corev1.ConfigMap{}}
+			o.job.Status.Restarts = 1
+			o.job.Status.Recovery = &trainer.RecoveryStatus{NextAttemptTime: tc.nextAttempt}
+			o.children.OldJobs = tc.oldJobs
+
+			got, delay := decide(o)
+			ct.Expect(t, "action", tc.want, got)
+			ct.Expect(t, "delay", tc.wantDelay, delay)
 		})
 	}
 }
