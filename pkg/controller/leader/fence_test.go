@@ -11,6 +11,8 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	clocktesting "k8s.io/utils/clock/testing"
 
@@ -71,6 +73,60 @@ func TestFencedTransport(t *testing.T) {
 		t.Fatal("renewal succeeded, want an error")
 	}
 	expect("after a failed renewal", false)
+}
+
+func TestFence(t *testing.T) {
+	for name, c := range map[string]struct {
+		elect bool
+		want  error
+	}{
+		"a standby cannot write":      {elect: true, want: errFenced},
+		"leader election is disabled": {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			write := func(config *rest.Config) error {
+				client, err := kubernetes.NewForConfig(config)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return client.CoreV1().Pods("default").Delete(t.Context(), "a", metav1.DeleteOptions{})
+			}
+
+			config := &rest.Config{Transport: successRoundTripper{}}
+			if err := write(New(Config{LeaderElect: c.elect}).Fence(config)); !errors.Is(err, c.want) {
+				t.Errorf("got error %v, want %v", err, c.want)
+			}
+			if err := write(config); err != nil {
+				t.Errorf("got error %v with the original config, want nil", err)
+			}
+		})
+	}
+}
+
+func TestLeaseLossDetection(t *testing.T) {
+	for name, c := range map[string]struct {
+		leader bool
+		holder string
+		want   bool
+	}{
+		"another replica has taken over":          {leader: true, holder: "another", want: true},
+		"the leader reads its own Lease":          {leader: true, holder: "me"},
+		"an administrator has cleared the holder": {leader: true},
+		"a standby reads the leader's Lease":      {holder: "another"},
+	} {
+		var lost bool
+		lock := &fencingLock{
+			Interface: &fakeLock{record: &resourcelock.LeaderElectionRecord{HolderIdentity: c.holder}},
+			fence:     &fence{},
+			lost:      func() { lost = true },
+		}
+		if c.leader {
+			lock.fence.recordRenewal(time.Now())
+		}
+		if _, _, err := lock.Get(t.Context()); err != nil || lost != c.want {
+			t.Errorf("%s: got lost %t and error %v, want lost %t", name, lost, err, c.want)
+		}
+	}
 }
 
 func TestFenceClockChanges(t *testing.T) {

@@ -3,6 +3,10 @@ package leader
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 )
@@ -123,6 +128,68 @@ func TestReleaseLeaseOnShutdown(t *testing.T) {
 				lock.busyOnRelease)
 		}
 	})
+}
+
+func TestReleaseAfterTakeover(t *testing.T) {
+	for name, unavailable := range map[string]bool{"the Lease shows the new leader": false, "the API server is unavailable": true} {
+		lock := &fakeLock{
+			record:      &resourcelock.LeaderElectionRecord{HolderIdentity: "another"},
+			unavailable: unavailable,
+			busy:        func() bool { return false },
+		}
+		New(fastConfig).release(t.Context(), lock)
+		if lock.record.HolderIdentity != "another" {
+			t.Errorf("%s: got lease holder %q, want %q", name, lock.record.HolderIdentity, "another")
+		}
+	}
+}
+
+// heldLease is a RoundTripper that serves the Lease of another replica. Each read adds step to its
+// resourceVersion.
+type heldLease struct{ version, step int }
+
+func (l *heldLease) RoundTrip(request *http.Request) (*http.Response, error) {
+	response := httptest.NewRecorder()
+	if !strings.Contains(request.URL.Path, "/leases/") {
+		response.WriteHeader(http.StatusForbidden)
+		return response.Result(), nil
+	}
+
+	l.version += l.step
+	response.Header().Set("Content-Type", "application/json")
+	fmt.Fprintf(response, `{"metadata":{"resourceVersion":"%d"},"spec":{"holderIdentity":"another","leaseDurationSeconds":3600}}`, l.version)
+	return response.Result(), nil
+}
+
+func TestRunWithoutLease(t *testing.T) {
+	for name, c := range map[string]struct {
+		elect       bool
+		versionStep int
+		wantWork    bool
+		wantErr     error
+	}{
+		"leader election is disabled":             {wantWork: true},
+		"a standby waits until it is stopped":     {elect: true, versionStep: 1},
+		"a standby exits after a restore of etcd": {elect: true, versionStep: -1, wantErr: ErrRestored},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				config := fastConfig
+				config.LeaderElect = c.elect
+				config.ResourceNamespace = "system"
+				config.ResourceName = "controller"
+				server := &rest.Config{Transport: &heldLease{version: 100, step: c.versionStep}, QPS: -1}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+
+				var worked bool
+				err := New(config).Run(ctx, server, func(context.Context) { worked = true })
+				if worked != c.wantWork || !errors.Is(err, c.wantErr) {
+					t.Errorf("got worked %t and error %v, want %t and %v", worked, err, c.wantWork, c.wantErr)
+				}
+			})
+		})
+	}
 }
 
 func TestRenewalFailure(t *testing.T) {
