@@ -2,11 +2,13 @@ package web
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,6 +23,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/util/httpserver"
+	_ "github.com/trainjob/controller/test/util/testlog" // Keeps the logs out of the output.
 )
 
 // concurrencyDetector detects concurrent calls to Record.
@@ -200,4 +203,100 @@ func TestLogPermissions(t *testing.T) {
 			}
 		})
 	}
+}
+
+// namespaceAuthorizer allows access to the given namespaces. Reviews for the unavailable ones fail.
+type namespaceAuthorizer struct {
+	auth.Loopback
+	allowed, unavailable []string
+}
+
+func (a namespaceAuthorizer) CanGet(_ context.Context, _ *auth.User, _ auth.Resource, namespace string) (bool, error) {
+	if slices.Contains(a.unavailable, namespace) {
+		return false, errors.New("connection refused")
+	}
+	return slices.Contains(a.allowed, namespace), nil
+}
+
+func TestNamespacePermissions(t *testing.T) {
+	// Each namespace has one TrainJob. "team-deleted" was gone before its UID could be recorded.
+	recorded := map[string]types.UID{"team-a": "1", "team-b": "2", "team-recreated": "3", "team-deleted": ""}
+	current := map[string]types.UID{"team-a": "1", "team-b": "2", "team-recreated": "4"}
+	var changes []history.Change
+	for namespace, uid := range recorded {
+		c := makePopulatedChange(t, namespace, "x")
+		c.Summary.Namespace = namespace
+		c.Summary.NamespaceUID = uid
+		c.Summary.Runtime = namespace + "-runtime"
+		changes = append(changes, c)
+	}
+	store := newTestServer(t, changes...).store
+	serve := func(t *testing.T, authorizer Authorizer) *testServer {
+		handler, err := (&Server{
+			Store:        store,
+			Authorizer:   authorizer,
+			Clock:        clock.RealClock{},
+			NamespaceUID: func(name string) types.UID { return current[name] },
+		}).Handler()
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := httptest.NewServer(handler)
+		t.Cleanup(server.Close)
+		// A redirect alone reveals that a TrainJob exists.
+		server.Client().CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+		return &testServer{Server: server}
+	}
+
+	for name, tc := range map[string]struct{ allowed, want []string }{
+		"administrator":       {allowed: []string{metav1.NamespaceAll}, want: []string{"team-a", "team-b", "team-recreated", "team-deleted"}},
+		"tenant":              {allowed: []string{"team-a"}, want: []string{"team-a"}},
+		"recreated namespace": {allowed: []string{"team-recreated"}},
+		"deleted namespace":   {allowed: []string{"team-deleted"}},
+		"no permissions":      {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := serve(t, namespaceAuthorizer{allowed: tc.allowed})
+			for namespace := range recorded {
+				visible := slices.Contains(tc.want, namespace)
+				for _, path := range []string{"/", "/api/v1/jobs", "/api/v1/jobs?namespace=" + namespace} {
+					// The runtime is also a filter option on the page.
+					if got := strings.Contains(s.get(t, path, http.StatusOK), namespace+"-runtime"); got != visible {
+						t.Errorf("%s: got visible = %t for %s, want %t", path, got, namespace, visible)
+					}
+				}
+
+				byName := "/namespaces/" + namespace + "/jobs/" + namespace
+				for path, want := range map[string]int{
+					"/api/v1/jobs/" + namespace + "-uid": http.StatusOK,
+					"/api/v1" + byName:                   http.StatusOK,
+					byName:                               http.StatusFound,
+				} {
+					if !visible {
+						want = http.StatusNotFound
+					}
+					s.get(t, path, want)
+				}
+			}
+		})
+	}
+
+	for name, namespace := range map[string]string{"cluster-wide review fails": metav1.NamespaceAll, "namespace review fails": "team-a"} {
+		t.Run(name, func(t *testing.T) {
+			s := serve(t, namespaceAuthorizer{unavailable: []string{namespace}})
+			for _, path := range []string{"/", "/?namespace=team-b", "/api/v1/jobs", "/api/v1/jobs/team-a-uid"} {
+				s.get(t, path, http.StatusInternalServerError)
+			}
+		})
+	}
+
+	t.Run("review for the filter options fails", func(t *testing.T) {
+		s := &Server{Store: store, Authorizer: namespaceAuthorizer{unavailable: []string{metav1.NamespaceAll}}}
+		if _, err := s.Handler(); err != nil {
+			t.Fatal(err)
+		}
+		if namespaces, runtimes, err := s.getFilterOptions(t.Context(), &auth.User{}); err == nil {
+			t.Errorf("got namespaces %v and runtimes %v, want an error", namespaces, runtimes)
+		}
+	})
 }
