@@ -52,5 +52,5 @@ spec:
                     initContainers:
                     - name: preflight
                       env:
-                      # Fail instead of skipping these checks if the image has no PyTorch.
+                      # Fail instead of skipping these checks if the Python on PATH has no PyTorch.
                       - {name: PREFLIGHT_REQUIRE, value: "nccl,torchrun"}

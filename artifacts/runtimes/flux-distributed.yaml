@@ -12,7 +12,7 @@ spec:
     numNodes: 1
     flux:
       numProcPerNode: 1
-  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  # All pods restart together after a failure. Node drains and lost nodes are not counted.
   runPolicy:
     backoffLimit: 3
   template:

@@ -12,7 +12,7 @@ spec:
     numNodes: 1
     torch:
       workerHook: Enabled
-  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  # All pods restart together after a failure. Node drains and lost nodes are not counted.
   # A restart keeps the volume, and does not repeat an initializer that has finished.
   # A failed download first retries by itself, without a restart.
   runPolicy:

@@ -10,7 +10,7 @@ spec:
   mlPolicy:
     numNodes: 1
     xgboost: {}
-  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  # All pods restart together after a failure. Node drains and lost nodes are not counted.
   runPolicy:
     backoffLimit: 3
   template:

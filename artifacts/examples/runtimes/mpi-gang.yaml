@@ -14,7 +14,7 @@ spec:
       mpiImplementation: OpenMPI
       sshAuthMountPath: /home/mpiuser/.ssh
       runLauncherAsNode: true
-  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  # All pods restart together after a failure. Node drains and lost nodes are not counted.
   runPolicy:
     backoffLimit: 3
   podGroupPolicy:

@@ -11,7 +11,7 @@ metadata:
 spec:
   mlPolicy:
     numNodes: 1
-  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  # All pods restart together after a failure. Node drains and lost nodes are not counted.
   runPolicy:
     backoffLimit: 3
   template:

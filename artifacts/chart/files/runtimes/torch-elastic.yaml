@@ -14,7 +14,7 @@ spec:
       workerHook: Enabled
       elasticPolicy: {minNodes: 1, maxNodes: 16, maxRestarts: 3}
   # All pods restart together if index 0, which hosts the rendezvous, is lost or runs out of
-  # maxRestarts. Evictions and lost nodes are not counted.
+  # maxRestarts. Node drains and lost nodes are not counted.
   runPolicy:
     backoffLimit: 3
   template:
