@@ -75,6 +75,26 @@ func TestCustomCheckActions(t *testing.T) {
 			opts: checkFailed(pod("p0", declared, reportExit(`"scope":"Node"`)), pod("p1", declared, reportExit(`"scope":"Node"`))),
 			want: "Restart Preflight/LinkDown p0", rule: "PreflightRescheduled",
 		},
+		"the status remembers that 21 has rescheduled": {
+			now:  9,
+			opts: append(checkFailed(pod("p1", declared, reschedule)), func(w *world) { w.job.Status.Recovery = w.decide(9).Recovery }),
+			want: "Fail PreflightFailed Preflight/PreflightFailed p1",
+		},
+		"only a report about a peer can blame one": {
+			now:  9,
+			opts: checkFailed(pod("p0", declared, reportExit(`"scope":"Job","faultyIndexes":[1]`)), pod("p1", deleted(6))),
+			want: "Restart Preflight/LinkDown p0",
+		},
+		"a fault on every node that requests no action": {
+			now:  9,
+			opts: checkFailed(pod("p0", preflightExit(20, "Node")), pod("p1", preflightExit(20, "Node"))),
+			want: "Restart Error/CheckFailed p0 counted",
+		},
+		"a report whose reason is Deleted is no deletion": {
+			now:  9,
+			opts: checkFailed(pod("p1", declared, reportExit(`"scope":"Node","reason":"Deleted"`))),
+			want: "Restart NodeFault/Deleted p1",
+		},
 	})
 }
 

@@ -230,6 +230,93 @@ func TestEnding(t *testing.T) {
 			want: "None",
 		},
 		"elastic: a scale-down deletes a pod": {now: 100, opts: with(elastic, pod("p2", deleted(100))), want: "None"},
+		"elastic: index 0 restarts in place": {
+			now: 105,
+			opts: with(elastic, pod("p0", secondContainer, exited(1, 100),
+				func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyOnFailure })),
+			want: "None Error/Error p0",
+		},
+		"elastic: a crash of index 0 does not wait because of its peer's error": {
+			now:  105,
+			opts: with(elastic, pod("p0", exited(1, 100)), recorded(100), removed("p0"), pod("p1", lostPeer(101))),
+			want: "Restart Error/Error p0 counted",
+		},
+		"elastic: the Job replaces an evicted pod that minNodes needs": {
+			now: 105, opts: with(elastic, minNodes(2), pod("p1", evicted(100), exited(0, 101))), want: "None Disruption/Evicted p1",
+		},
+		"elastic: a node shuts down after index 0 has succeeded": {
+			now:  105,
+			opts: with(elastic, minNodes(2), pod("p0", exited(0, 99)), pod("p1", exited(0, 100), nodeShutdown(102))),
+			want: "None Disruption/NodeShutdown p1",
+		},
+		"elastic: the node of a side job shuts down": {
+			now:  105,
+			opts: with(elastic, minNodes(2), addSideJob, podOf("board", "board", exited(0, 100), nodeShutdown(102))),
+			want: "None",
+		},
+		"elastic: the JobSet has fewer pods than minNodes": {
+			now: 105, opts: with(elastic, minNodes(3)), want: "None",
+		},
+		"the JobSet was built before the TrainJob had a backoffLimit": {
+			now:  105,
+			opts: with(func(w *world) { delete(w.jobSet.Labels, trainer.LabelAttempt) }, pod("p1", exited(1, 100)), failedAt(101)),
+			want: "None Error/Error p1",
+		},
+		"the backoffLimit is gone from the spec and the status": {
+			now:  105,
+			opts: with(func(w *world) { w.job.Status.Lifecycle = nil }, pod("p1", exited(1, 100)), failedAt(101)),
+			want: "None Error/Error p1",
+		},
+		"the deadline has already failed the TrainJob": {
+			now: 105,
+			opts: with(pod("p1", exited(1, 100)), failedAt(101),
+				func(w *world) {
+					builders.Condition(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Time(99))(w.job)
+				}),
+			want: "None",
+		},
+		"a pod of a deleted JobSet was interrupted": {
+			now: 105,
+			opts: with(pod("p2", evicted(100), exited(0, 101), func(pod *corev1.Pod) { pod.Labels[jobset.JobSetUIDKey] = "old" }),
+				removed("p2")),
+			want: "None",
+		},
+		"the status has the facts of a deleted JobSet": {
+			now: 105,
+			opts: with(withRecoveryStatus(trainer.RecoveryStatus{
+				CurrentAttempt: trainer.CurrentAttemptStatus{JobSetUID: "old", Attempt: 1, RequiredPodStopped: true},
+			})),
+			want: "None",
+		},
+		"the status remembers an interruption whose pod is gone": {
+			now:  105,
+			opts: with(pod("p0", deleted(100)), pod("p1", evicted(100), exited(0, 101)), recorded(101), removed("p0", "p1"), completed),
+			want: "Restart Disruption/Evicted p1",
+			rule: "Disrupted",
+		},
+		"a user deletes the JobSet": {
+			now: 105, opts: with(jobSetDeleted, pod("p1", deleted(100), exited(0, 101))), want: "None",
+		},
+		"the JobSet is still suspended after a quick resume": {
+			now:  105,
+			opts: with(func(w *world) { w.jobSet.Spec.Suspend = new(true) }, pod("p1", deleted(100), exited(0, 101))),
+			want: "None",
+		},
+		"another container hides a crash during a suspension": {
+			now: 190, opts: with(suspended, pod("p1", secondContainer, exited(137, 100))), want: "None Error/Error p1",
+		},
+		"another container hides the crash of an MPI worker": {
+			now: 190, opts: with(mpi, pod("p1", secondContainer, exited(137, 100))), want: "Restart Error/Error p1 counted",
+		},
+		"the Job replaces a lost pod that has another container": {
+			now: 300, opts: with(pod("p1", secondContainer, evicted(99), exited(143, 100))), want: "None Disruption/Evicted p1",
+		},
+		"a recreated Job does not wait for a lost pod of the old one": {
+			now: 999,
+			opts: with(waitsForTermination, pod("p2", deleted(20)), editJob("node", func(job *batchv1.Job) { job.CreationTimestamp = timeAt(90) }),
+				pod("p1", evicted(100), exited(0, 101))),
+			want: "Restart Disruption/Evicted p1",
+		},
 	})
 }
 

@@ -12,7 +12,6 @@ import (
 )
 
 func TestCause(t *testing.T) {
-	oom := exitedWith(corev1.ContainerStateTerminated{ExitCode: 137, Reason: "OOMKilled", FinishedAt: timeAt(101)})
 	onFailure := editJob("node", func(job *batchv1.Job) { job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyOnFailure })
 	scaledDown := func(w *world) {
 		pod("p2", deleted(90))(w)
@@ -30,7 +29,7 @@ func TestCause(t *testing.T) {
 			now: 105, opts: with(pod("p0", lostPeer(99)), pod("p1", exited(1, 100)), failedAt(102)), want: "Restart Error/Error p1 counted",
 		},
 		"an OOM kill explains a crash": {
-			now: 105, opts: with(pod("p0", exited(1, 100)), pod("p1", oom), failedAt(102)), want: "Restart Error/OOMKilled p1 counted",
+			now: 105, opts: with(pod("p0", exited(1, 100)), pod("p1", oomKilled), failedAt(102)), want: "Restart Error/OOMKilled p1 counted",
 		},
 		"a node shutdown explains an earlier error": {
 			now:  110,
@@ -127,6 +126,21 @@ func TestCause(t *testing.T) {
 		},
 		"an error long after a scale-down": {
 			now: 300, opts: with(elastic, scaledDown, pod("p0", lostPeer(300))), want: "Restart Error/PeerFailed p0",
+		},
+		"an OOM kill in a pod that the Job is stopping": {
+			now:  105,
+			opts: with(pod("p0", exited(1, 98)), pod("p1", deleted(99), oomKilled), failedAt(99)),
+			want: "Restart Error/OOMKilled p1 counted",
+		},
+		"a peer error in a pod that the Job is stopping": {
+			now:  105,
+			opts: with(pod("p0", lostPeer(98)), pod("p1", deleted(99), lostPeer(100)), failedAt(99)),
+			want: "Restart Error/PeerFailed p0 counted",
+		},
+		"a kubelet rejects its pod after a reboot": {
+			now:  105,
+			opts: with(pod("p0", lostPeer(98)), pod("p1", exited(137, 100), rejectedLater), failedAt(101)),
+			want: "Restart NodeFault/NodeRebooted p1",
 		},
 	})
 }

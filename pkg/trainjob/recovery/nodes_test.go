@@ -33,6 +33,7 @@ func TestAvoidedNodes(t *testing.T) {
 		{name: "a second fault of a node that is no longer avoided", node: "a", failure: rejected, avoided: "cd", excluded: "ba"},
 		{name: "a fault that preflight found", node: "e", failure: preflightExit(21, "Node"), avoided: "cd", excluded: "bae"},
 		{name: "a lost pod", node: "f", failure: deleted(7), avoided: "cdf", excluded: "bae"},
+		{name: "a preflight container that cannot start", node: "g", failure: preflightCannotStart, avoided: "dfg", excluded: "bae"},
 	} {
 		onNode := func(pod *corev1.Pod) { pod.Spec.NodeName = step.node }
 		w := newWorld(withRecoveryStatus(state), pod("p0", lostPeer(6)), pod("p1", step.failure, onNode),
@@ -44,6 +45,9 @@ func TestAvoidedNodes(t *testing.T) {
 		expect(t, "avoided nodes after "+step.name, step.avoided, avoided)
 		expect(t, "excluded nodes after "+step.name, step.excluded, excluded)
 	}
+
+	// Healthy nodes must not fill the list, and displace the excluded ones.
+	expect(t, "number of nodes in the status", 6, len(state.Nodes))
 }
 
 func TestExcludedNodes(t *testing.T) {
@@ -61,6 +65,12 @@ func TestExcludedNodes(t *testing.T) {
 
 	w := newWorld(append(faults, withRecoveryStatus(trainer.RecoveryStatus{Nodes: full}))...)
 	expect(t, "nodes when the list is full", append(full[2:], faulty...), w.decide(9).Recovery.Nodes)
+
+	w = newWorld(status(func(s *trainer.TrainJobStatus) { s.Resources.NumNodes = new(int32(100)) }), failedAt(6))
+	for i := range 65 {
+		pod(fmt.Sprint("p", i), preflightExit(21, "Node"))(w)
+	}
+	expect(t, "first node if there are more faults than the list holds", excluded("node-p0"), w.decide(9).Recovery.Nodes[0])
 
 	w = newWorld(neverReady, withRecoveryStatus(trainer.RecoveryStatus{Nodes: faulty}), pod("p1", builders.MarkUnschedulable("no nodes")))
 	afterTimeout := w.decide(600).Recovery

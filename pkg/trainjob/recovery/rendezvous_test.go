@@ -179,6 +179,51 @@ func TestReplacementIsNoMissingPeer(t *testing.T) {
 			opts: endsAfter(withoutRetries, crash("p0"), pod("p1", unscheduled), withoutIndexes),
 			want: "Restart SuspectedDisruption/PodNotStarted p1",
 		},
+		"only a side job has not started": {
+			now:  205,
+			opts: endsAfter(addSideJob, podOf("board", "board", unscheduled), crash("p0")),
+			want: counted,
+		},
+		"only a side job cannot create its pod": {
+			now:  205,
+			opts: endsAfter(addSideJob, removed("board"), editJob("board", func(job *batchv1.Job) { job.Status.Active = 0 }), crash("p0")),
+			want: counted,
+		},
+		"the other pod crashes at once": {
+			now:  205,
+			opts: endsAfter(withoutRetries, crash("p0"), pod("p1", exited(1, 96), ranSince(96))),
+			want: counted,
+		},
+		"a pod that crashes at once is replaced": {
+			now:  205,
+			opts: endsAfter(crash("p0"), pod("p1", exited(1, 96), ranSince(96)), pod("p1b", unscheduled)),
+			want: counted,
+		},
+		"a pod that has hung is replaced": {
+			now:  205,
+			opts: endsAfter(pod("p0", reported(`"kind": "Hang", "podIndex": 0`, 95, 95), ranSince(5)), pod("p0b", unscheduled)),
+			want: "Restart Stall/NoProgress p0 counted",
+		},
+		"the replacement of a pod that never ran has not started": {
+			now: 205,
+			opts: endsAfter(crash("p0"), pod("p1b", unscheduled), pod("p1", func(pod *corev1.Pod) {
+				pod.Status = corev1.PodStatus{Phase: corev1.PodFailed, Reason: "DeadlineExceeded"}
+			})),
+			want: "Restart SuspectedDisruption/PodNotStarted p1b",
+		},
+		"a pod that the failing Job stops has not timed out": {
+			now:  205,
+			opts: endsAfter(pod("p0", exited(1, 95), ranSince(90)), pod("p1", deleted(96), exited(143, 97), ranSince(5)), pod("p2", unscheduled)),
+			want: counted,
+		},
+		"a user deletes the Job": {
+			now:  205,
+			opts: with(secondAttempt, crash("p0"), pod("p0b", unscheduled, deleted(96)), failedAt(96), func(w *world) { w.jobs = nil }),
+			want: "Restart Error/Error p0", rule: "Deleted",
+		},
+		"the Job of a failed MPI launcher is gone": {
+			now: 205, opts: endsAfter(mpi, crash("p0"), pod("l", exited(1, 96)), func(w *world) { w.jobs = w.jobs[:1] }), want: counted,
+		},
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
 func TestCompletion(t *testing.T) {
@@ -12,6 +13,12 @@ func TestCompletion(t *testing.T) {
 		succeededPods("node", 2), jobCondition("node", batchv1.JobSuccessCriteriaMet, 101))
 	launcherSucceeded := with(mpi, pod("l", exited(0, 100)), succeededPods("launcher", 1), jobCondition("launcher", batchv1.JobComplete, 101))
 	workerFailed := slices.Concat(launcherSucceeded, with(pod("p1", exited(1, 101)), failedAt(102)))
+	withOperator := func(operator jobset.Operator, targets ...string) option {
+		return func(w *world) {
+			w.jobSet.Spec.SuccessPolicy = &jobset.SuccessPolicy{Operator: operator, TargetReplicatedJobs: targets}
+		}
+	}
+	evaluatorFailed := with(addEvaluator, trainingSucceeded, podOf("evaluator", "evaluator", exited(1, 100)), replicatedJobFailed("evaluator", 101))
 	runCases(t, map[string]testCase{
 		"the Job waits for a lost pod":                        {now: 101, opts: criteriaMet, want: "Complete AllJobsCompleted"},
 		"the Job waits for a lost pod without a backoffLimit": {now: 101, opts: append(with(handsOff), criteriaMet...), want: "Complete AllJobsCompleted"},
@@ -26,6 +33,67 @@ func TestCompletion(t *testing.T) {
 			opts: with(withReplicatedJob("dataset", "", 1), jobCondition("dataset", batchv1.JobComplete, 5),
 				pod("p1", exited(1, 101)), failedAt(102)),
 			want: "Restart Error/Error p1 counted",
+		},
+		"any Job is enough, and another one fails": {
+			now: 103, opts: then(evaluatorFailed, withOperator(jobset.OperatorAny)), want: "Complete AllJobsCompleted",
+		},
+		"all Jobs must succeed, and another one fails": {
+			now: 103, opts: then(evaluatorFailed, withOperator(jobset.OperatorAll)), want: "Restart Error/Error evaluator counted",
+		},
+		"any Job is enough, and JobSet stops the other": {
+			now:  103,
+			opts: with(addEvaluator, withOperator(jobset.OperatorAny), trainingSucceeded, podOf("evaluator", "evaluator", deleted(51), exited(0, 52))),
+			want: "None",
+		},
+		"any Job is enough, but its pod was interrupted": {
+			now:  103,
+			opts: with(addEvaluator, withOperator(jobset.OperatorAny), stepSucceeded("evaluator"), podOf("evaluator", "evaluator", nodeShutdown(5))),
+			want: "Restart Disruption/NodeShutdown evaluator",
+		},
+		"the success policy targets no Job": {
+			now:  103,
+			opts: with(addSideJob, withOperator(jobset.OperatorAll, "omitted"), pod("p1", exited(1, 100)), failedAt(101)),
+			want: "Restart Error/Error p1 counted",
+		},
+		"the Job succeeds only while it is being deleted": {
+			now:  103,
+			opts: with(trainingSucceeded, suspended, editJob("node", func(job *batchv1.Job) { job.DeletionTimestamp = new(timeAt(49)) })),
+			want: "None",
+		},
+		"a suspension waits for the result of a pod that appears to run": {
+			now: 103, opts: with(suspended, jobCondition("node", batchv1.JobComplete, 101)), want: "None",
+		},
+		"a suspension does not wait for a step that success does not need": {
+			now:  103,
+			opts: with(withUpload, requireOnlyTraining, withStep("model"), podOf("model", "model"), trainingSucceeded, suspended),
+			want: "Complete AllJobsCompleted",
+		},
+		"without a backoffLimit, the Job has repeated an interrupted pod": {
+			now:  200,
+			opts: with(handsOff, pod("p1b", evicted(20), exited(0, 21)), trainingSucceeded, pod("p2", deleted(20))),
+			want: "Complete AllJobsCompleted",
+		},
+		"without a backoffLimit, an interrupted Job waits for a lost pod": {
+			now:     200,
+			opts:    with(handsOff, trainingSucceeded, pod("p1", nodeShutdown(50)), pod("p2", deleted(20))),
+			want:    "None Disruption/NodeShutdown p1",
+			warning: "training is incomplete",
+		},
+		"without a backoffLimit, an interrupted elastic Job waits for a lost pod": {
+			now:     200,
+			opts:    then(criteriaMet, handsOff, pod("p0", nodeShutdown(100))),
+			want:    "None Disruption/NodeShutdown p0",
+			warning: "training is incomplete",
+		},
+		"without a backoffLimit, the Job has repeated an evicted pod, whose replacement is gone": {
+			now:  200,
+			opts: with(handsOff, withoutRetries, pod("p1b", evicted(20), exited(143, 21)), trainingSucceeded, removed("p1"), pod("p2", deleted(20))),
+			want: "Complete AllJobsCompleted",
+		},
+		"without a backoffLimit, elastic training does not need its interrupted pod": {
+			now:  200,
+			opts: then(criteriaMet, handsOff, pod("p0b", exited(1, 15)), pod("p1b", nodeShutdown(100))),
+			want: "Complete AllJobsCompleted",
 		},
 	})
 }
