@@ -47,6 +47,9 @@ func TestReproducibleRelease(t *testing.T) {
 	expectOutput(t, prefix+"cat trainjob-controller.cdx.json", "k8s.io/client-go")
 	expectOutput(t, prefix+"tar -tf trainjob-controller-0.1.0.tgz", "values.schema.json")
 	expectOutput(t, prefix+"tar -xf trainjob-controller_linux_*.tar.gz; ./trainjob-controller --version", "v0.1.0")
+	for _, name := range []string{"trainjob-controller", "kubectl-trainjob"} {
+		expectOutput(t, prefix+"tar -xOf "+name+"_linux_*.tar.gz LICENSE | grep ^=====", "k8s.io/client-go/LICENSE")
+	}
 }
 
 func TestBuildBenchmark(t *testing.T) {
