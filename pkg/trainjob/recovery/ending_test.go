@@ -317,6 +317,9 @@ func TestEnding(t *testing.T) {
 				pod("p1", evicted(100), exited(0, 101))),
 			want: "Restart Disruption/Evicted p1",
 		},
+		"without a backoffLimit, a suspended pod loses its peer after its Job is gone": {
+			now: 105, opts: with(handsOff, suspended, pod("p0", lostPeer(100)), func(w *world) { w.jobs = nil }), want: "None",
+		},
 	})
 }
 

@@ -142,6 +142,24 @@ func TestCause(t *testing.T) {
 			opts: with(pod("p0", lostPeer(98)), pod("p1", exited(137, 100), rejectedLater), failedAt(101)),
 			want: "Restart NodeFault/NodeRebooted p1",
 		},
+		"an old eviction does not hide a hardware error whose pod is gone": {
+			now: 310,
+			opts: with(elastic, pod("p2", evicted(50)), recorded(50), removed("p2"),
+				pod("p1", failedWith(eccError, 300)), recorded(301), removed("p1"), pod("p0", lostPeer(305))),
+			want: "Restart NodeFault/GPUHardwareError p1",
+		},
+		"the first deletion explains a stall with OnFailure": {
+			now: 160,
+			opts: with(onFailure, progressDeadline, pendingSince(100), pod("p1", deleted(99)), pod("p0", deleted(99)),
+				recorded(100), removed("p0", "p1"), pod("p0b"), pod("p1b", notReady)),
+			want: "Restart Disruption/Deleted p1 counted",
+		},
+		"the deletion that fails a side job explains a stall": {
+			now: 185,
+			opts: with(progressDeadline, lastReport(100), addSideJob, podOf("board", "board", deleted(180)),
+				jobCondition("board", batchv1.JobFailureTarget, 180)),
+			want: "Restart Disruption/Deleted board counted",
+		},
 	})
 }
 

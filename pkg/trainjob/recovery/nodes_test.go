@@ -76,4 +76,5 @@ func TestExcludedNodes(t *testing.T) {
 	afterTimeout := w.decide(600).Recovery
 	expect(t, "excluded nodes after a scheduling timeout", nil, trainjob.ExcludedNodes(afterTimeout))
 	expect(t, "avoided nodes after a scheduling timeout", []string{"node-p1", "node-p2"}, trainjob.AvoidedNodes(afterTimeout))
+	expect(t, "the next JobSet is a restart", true, afterTimeout.NextAttemptTime != nil)
 }

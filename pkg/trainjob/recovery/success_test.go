@@ -5,7 +5,10 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func TestCompletion(t *testing.T) {
@@ -19,6 +22,16 @@ func TestCompletion(t *testing.T) {
 		}
 	}
 	evaluatorFailed := with(addEvaluator, trainingSucceeded, podOf("evaluator", "evaluator", exited(1, 100)), replicatedJobFailed("evaluator", 101))
+	jobSetRestarted := func(w *world) {
+		const restartAttempt = "jobset.sigs.k8s.io/restart-attempt"
+		w.jobSet.Status.Restarts = 1
+		w.jobs[0].Labels[restartAttempt] = "1"
+		delete(w.jobs[0].Labels, trainer.LabelAttempt)
+		w.pods = nil
+		for _, name := range []string{"p0", "p1", "p1b"} {
+			pod(name, func(pod *corev1.Pod) { pod.Labels[restartAttempt] = "1" })(w)
+		}
+	}
 	runCases(t, map[string]testCase{
 		"the Job waits for a lost pod":                        {now: 101, opts: criteriaMet, want: "Complete AllJobsCompleted"},
 		"the Job waits for a lost pod without a backoffLimit": {now: 101, opts: append(with(handsOff), criteriaMet...), want: "Complete AllJobsCompleted"},
@@ -93,6 +106,24 @@ func TestCompletion(t *testing.T) {
 		"without a backoffLimit, elastic training does not need its interrupted pod": {
 			now:  200,
 			opts: then(criteriaMet, handsOff, pod("p0b", exited(1, 15)), pod("p1b", nodeShutdown(100))),
+			want: "Complete AllJobsCompleted",
+		},
+		"elastic training has survived the shutdown of its server's node": {
+			now:  200,
+			opts: then(criteriaMet, addServer, podOf("server", "server", exited(0, 90), nodeShutdown(90)), succeededPods("server", 1)),
+			want: "Complete AllJobsCompleted",
+		},
+		"a crash before JobSet's restart does not hide an interruption": {
+			now: 200,
+			opts: with(handsOff, pod("p1", exited(1, 15)), recorded(16), jobSetRestarted,
+				trainingSucceeded, pod("p1", deleted(49)), removed("p1", "p1b"), suspended),
+			want:    "None Disruption/Deleted p1",
+			warning: "training is incomplete",
+		},
+		"an interruption before JobSet's restart does not delay completion": {
+			now: 200,
+			opts: with(handsOff, withoutRetries, pod("p1", evicted(14), exited(0, 15)), recorded(16), jobSetRestarted,
+				pod("p1b", evicted(20)), trainingSucceeded, removed("p1")),
 			want: "Complete AllJobsCompleted",
 		},
 	})
