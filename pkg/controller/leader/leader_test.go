@@ -146,13 +146,24 @@ func TestReleaseAfterTakeover(t *testing.T) {
 
 // heldLease is a RoundTripper that serves the Lease of another replica. Each read adds step to its
 // resourceVersion.
-type heldLease struct{ version, step int }
+type heldLease struct {
+	version int
+	step    int
+	// hangs specifies that the next read gets no response.
+	hangs bool
+}
 
 func (l *heldLease) RoundTrip(request *http.Request) (*http.Response, error) {
 	response := httptest.NewRecorder()
 	if !strings.Contains(request.URL.Path, "/leases/") {
 		response.WriteHeader(http.StatusForbidden)
 		return response.Result(), nil
+	}
+
+	if l.hangs {
+		l.hangs = false
+		<-request.Context().Done()
+		return nil, request.Context().Err()
 	}
 
 	l.version += l.step
@@ -165,12 +176,14 @@ func TestRunWithoutLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		elect       bool
 		versionStep int
+		hangs       bool
 		wantWork    bool
 		wantErr     error
 	}{
-		"leader election is disabled":             {wantWork: true},
-		"a standby waits until it is stopped":     {elect: true, versionStep: 1},
-		"a standby exits after a restore of etcd": {elect: true, versionStep: -1, wantErr: ErrRestored},
+		"leader election is disabled":              {wantWork: true},
+		"a standby waits until it is stopped":      {elect: true, versionStep: 1},
+		"a standby exits after a restore of etcd":  {elect: true, versionStep: -1, wantErr: ErrRestored},
+		"a request hangs during a restore of etcd": {elect: true, versionStep: -1, hangs: true, wantErr: ErrRestored},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -178,7 +191,7 @@ func TestRunWithoutLease(t *testing.T) {
 				config.LeaderElect = c.elect
 				config.ResourceNamespace = "system"
 				config.ResourceName = "controller"
-				server := &rest.Config{Transport: &heldLease{version: 100, step: c.versionStep}, QPS: -1}
+				server := &rest.Config{Transport: &heldLease{version: 100, step: c.versionStep, hangs: c.hangs}, QPS: -1}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 
@@ -281,7 +294,7 @@ func TestDrainTimeout(t *testing.T) {
 		"short lease":                {5 * time.Second, 4 * time.Second, true, 800 * time.Millisecond},
 		"long lease":                 {60 * time.Second, 40 * time.Second, true, 16 * time.Second},
 		"capped by the grace period": {10 * time.Minute, time.Minute, true, 20 * time.Second},
-		"leader election disabled":   {15 * time.Second, 10 * time.Second, false, 4 * time.Second},
+		"leader election disabled":   {60 * time.Second, 40 * time.Second, false, 4 * time.Second},
 	} {
 		config := Config{LeaderElect: c.elect, LeaseDuration: metav1.Duration{Duration: c.lease}, RenewDeadline: metav1.Duration{Duration: c.renew}}
 		if got := DrainTimeout(config); got != c.want {
