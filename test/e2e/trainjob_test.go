@@ -113,7 +113,8 @@ func TestInitializers(t *testing.T) {
 
 // mpiRuntimeYAML is a runtime whose workers run sshd. The launcher connects to them using the hostfile and the keys
 // that the controller generates. MaxStartups is raised because probes count as unauthenticated
-// connections, and the default limit of 10 can be exceeded under load.
+// connections, and the default limit of 10 can be exceeded under load. The mounted key is also the host key,
+// because generating one can take minutes on a busy node.
 const mpiRuntimeYAML = `
 mlPolicy: {numNodes: 2, mpi: {numProcPerNode: 2, mpiImplementation: OpenMPI, sshAuthMountPath: /root/.ssh}}
 template:
@@ -135,7 +136,7 @@ template:
                 command:
                 - sh
                 - -c
-                - "ssh-keygen -q -A && exec /usr/sbin/sshd -De -f /dev/null -o StrictModes=no -o PermitRootLogin=yes -o UsePAM=no -o MaxStartups=1000"
+                - "exec /usr/sbin/sshd -De -f /dev/null -h /root/.ssh/id_rsa -o StrictModes=no -o PermitRootLogin=yes -o UsePAM=no -o MaxStartups=1000"
                 startupProbe: {tcpSocket: {port: 22}, periodSeconds: 1, failureThreshold: 100}
     - name: launcher
       dependsOn: [{name: node, status: Ready}]
