@@ -230,6 +230,11 @@ func templateWithJobs(jobs ...[3]string) string {
 	return `spec: {template: {spec: {replicatedJobs: [` + strings.Join(all, ", ") + `]}}}`
 }
 
+// withMPI adds an MPI policy to the result of templateWithJobs.
+func withMPI(template string) string {
+	return strings.Replace(template, "spec: {", "spec: {mlPolicy: {mpi: {}}, ", 1)
+}
+
 var runtimeRules = map[string]rule{
 	"containerPort must fit in int32": {
 		templateWithPodSpec(`containers: [{name: node, image: "n:1", ports: [{containerPort: 2147483647}]}]`),
@@ -248,6 +253,12 @@ var runtimeRules = map[string]rule{
 	"at most one trainer": {
 		templateWithJobs([3]string{"a", "trainer", "1"}, [3]string{"b", "dataset-initializer", "1"}),
 		templateWithJobs([3]string{"a", "trainer", "1"}, [3]string{"b", "trainer", "1"}), "only one replicatedJob can have the label"},
+	"only MPI can label its launcher and workers": {
+		withMPI(templateWithJobs([3]string{"node", "trainer", "1"}, [3]string{"launcher", "trainer", "1"})),
+		templateWithJobs([3]string{"node", "trainer", "1"}, [3]string{"launcher", "trainer", "1"}), "only one replicatedJob can have the label"},
+	"MPI cannot label another pair": {
+		withMPI(templateWithJobs([3]string{"launcher", "trainer", "1"}, [3]string{"node", "trainer", "1"})),
+		withMPI(templateWithJobs([3]string{"launcher", "trainer", "1"}, [3]string{"b", "trainer", "1"})), "only one replicatedJob can have the label"},
 	"at most one dataset initializer": {
 		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "dataset-initializer", "1"}, [3]string{"b", "model-initializer", "1"}),
 		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "dataset-initializer", "1"}, [3]string{"b", "dataset-initializer", "1"}),

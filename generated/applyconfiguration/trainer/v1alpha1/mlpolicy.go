@@ -13,7 +13,8 @@ import (
 //
 // MLPolicy configures at most one machine learning framework. If no framework is set, only numNodes applies.
 type MLPolicyApplyConfiguration struct {
-	// numNodes is the default number of training pods.
+	// numNodes is the default number of training pods. With MPI, a template with several workers that lack the
+	// trainer label raises that number, and replaces it if the launcher lacks the label too.
 	NumNodes                         *int32 `json:"numNodes,omitempty"`
 	MLPolicySourceApplyConfiguration `json:""`
 }
