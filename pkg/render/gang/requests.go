@@ -7,9 +7,9 @@ import (
 	"k8s.io/component-helpers/resource"
 )
 
-// podRequests returns a pod's effective requests, as computed by kube-scheduler. Like the API server, it
+// PodRequests returns a pod's effective requests, as computed by kube-scheduler. Like the API server, it
 // first defaults missing requests to the corresponding limits.
-func podRequests(spec *corev1.PodSpec) corev1.ResourceList {
+func PodRequests(spec *corev1.PodSpec) corev1.ResourceList {
 	pod := &corev1.Pod{Spec: *spec.DeepCopy()}
 	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
 		for i := range containers {

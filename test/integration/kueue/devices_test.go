@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -67,8 +68,20 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 func TestMPIQuota(t *testing.T) {
 	t.Parallel()
 	gpu := &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}}
+	gpusOnlyInWorkers := func(spec *trainer.TrainingRuntimeSpec) {
+		spec.MLPolicy.NumNodes = new(int32(4))
+		trainjob.FindNodeContainer(&spec.Template.Spec, "node").Resources = *gpu
+	}
+	labelWorkers := func(spec *trainer.TrainingRuntimeSpec) {
+		spec.Template.Spec.ReplicatedJobs[1].Template.Labels = spec.Template.Spec.ReplicatedJobs[0].Template.Labels
+	}
+	fourWorkers := func(spec *trainer.TrainingRuntimeSpec) {
+		spec.Template.Spec.ReplicatedJobs[1].Template.Spec.Parallelism = new(int32(4))
+	}
+
 	for name, tc := range map[string]struct {
 		launcherIsNode bool
+		change         func(*trainer.TrainingRuntimeSpec)
 		trainer        trainer.Trainer
 		wantErr        string
 		wantWorkers    int32
@@ -80,11 +93,24 @@ func TestMPIQuota(t *testing.T) {
 		},
 		"numNodes in the TrainJob": {trainer: trainer.Trainer{NumNodes: new(int32(2))}, wantWorkers: 2},
 		"numNodes in the runtime":  {wantErr: "spec.trainer.numNodes: Required"},
+		"workers in the template":  {change: fourWorkers, wantWorkers: 4},
+		"labeled workers":          {change: labelWorkers, trainer: trainer.Trainer{ResourcesPerNode: gpu}, wantWorkers: 2},
+		"launcher without GPUs":    {launcherIsNode: true, change: gpusOnlyInWorkers, wantErr: "spec.trainer.numNodes: Required"},
+		"launcher without GPUs, and numNodes in the TrainJob": {
+			launcherIsNode: true,
+			change:         gpusOnlyInWorkers,
+			trainer:        trainer.Trainer{NumNodes: new(int32(4))},
+			wantWorkers:    3,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			namespace, spec := env.Namespace(t), builders.MPISpec()
 			spec.MLPolicy.MPI.RunLauncherAsNode = &tc.launcherIsNode
+			if tc.change != nil {
+				tc.change(&spec)
+			}
+			hasGPUs := tc.trainer.ResourcesPerNode != nil || trainjob.FindNodeContainer(&spec.Template.Spec, "node").Resources.Limits != nil
 			env.NewNamedRuntime(t, namespace, "mpi", spec)
 			job := builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "mpi"), builders.Trainer(tc.trainer))
 			job.ObjectMeta = metav1.ObjectMeta{Name: "a"}
@@ -107,7 +133,7 @@ func TestMPIQuota(t *testing.T) {
 				}
 				workers := workload.Spec.PodSets[1]
 				limits := workers.Template.Spec.Containers[0].Resources.Limits
-				if workers.Count != tc.wantWorkers || (tc.trainer.ResourcesPerNode != nil) != (len(limits) > 0) {
+				if workers.Count != tc.wantWorkers || hasGPUs != (len(limits) > 0) {
 					return fmt.Sprintf("unexpected worker pod set: count %d, limits %v", workers.Count, limits)
 				}
 				return ""
