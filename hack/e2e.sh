@@ -75,6 +75,10 @@ fi
 # Exit code 3 means that there is no conda client.
 TRAINJOB_E2E_FRAMEWORKS=$(hack/cluster/frameworks.sh) || [[ $? == 3 ]] || exit 1
 export TRAINJOB_E2E_FRAMEWORKS
+if [[ -z ${SHORT:-} ]]; then
+  TRAINJOB_E2E_OPENMPI=$(hack/cluster/frameworks.sh openmpi) || [[ $? == 3 ]] || exit 1
+  export TRAINJOB_E2E_OPENMPI
+fi
 
 if [[ $# == 0 && -n ${RUN:-}${SHORT:-} ]]; then
   # RUN can select as many tests as all parts together.
