@@ -55,12 +55,12 @@ func (server *historyServer) waitUntil(t *testing.T, owner tenant, name, want st
 	})
 }
 
-// waitForMetric waits until the server's metrics contain text.
-func (server *historyServer) waitForMetric(t *testing.T, text string) {
+// waitForMetric waits until the series of a metric with the given labels are positive.
+func (server *historyServer) waitForMetric(t *testing.T, name string, labels map[string]string) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, func() string {
-		if all, err := server.Get(t.Context(), "/metrics"); !strings.Contains(all, text) {
-			return fmt.Sprintf("the metrics do not contain %s (error: %v)", text, err)
+		if all := server.Metrics(t); harness.MetricValue(all, name, labels) == 0 {
+			return fmt.Sprintf("got the series %v of %s, want a positive one with the labels %v", all[name], name, labels)
 		}
 		return ""
 	})
@@ -144,7 +144,7 @@ func TestHistoryForgedSnapshots(t *testing.T) {
 			}
 			return ""
 		})
-		server.waitForMetric(t, `trainjob_history_write_duration_seconds_count{result="error"}`)
+		server.waitForMetric(t, "trainjob_history_write_duration_seconds_count", map[string]string{"result": "error"})
 		if _, err := db.ExecContext(t.Context(), "ALTER TABLE missing RENAME TO parts"); err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func TestHistoryLargeObjects(t *testing.T) {
 
 	job := server.createAndWaitForRecord(t, attacker, "a").TrainJob
 	forgeSnapshot(t, attacker.namespace, job, "large", "", "a: "+rand.String(1_000_000))
-	server.waitForMetric(t, fmt.Sprintf(`trainjob_history_dropped_updates_total{namespace=%q,reason="too_large"}`, attacker.namespace))
+	server.waitForMetric(t, "trainjob_history_dropped_updates_total", map[string]string{"namespace": attacker.namespace, "reason": "too_large"})
 	const events = 4
 	for i := range events {
 		_, err := env.Core.CoreV1().Events(attacker.namespace).Create(t.Context(), &corev1.Event{
@@ -194,7 +194,7 @@ func TestHistoryLargeObjects(t *testing.T) {
 	// The server purges records at startup.
 	server.stop(t)
 	server = startHistoryServer(t, dir, "--retention-size=2Mi")
-	server.waitForMetric(t, fmt.Sprintf(`trainjob_history_stored_bytes{namespace=%q}`, attacker.namespace))
+	server.waitForMetric(t, "trainjob_history_stored_bytes", map[string]string{"namespace": attacker.namespace})
 	server.waitUntil(t, victim, "old", "", func(*history.Record) bool { return true })
 }
 

@@ -203,9 +203,8 @@ func TestAllViewsShowTheSameReason(t *testing.T) {
 		}
 		// The metrics and the history come from informer caches, which can lag behind the status.
 		harness.Eventually(t, harness.Timeout, func() string {
-			metrics, err := env.Controller.Get(t.Context(), "/metrics")
-			harness.Must(t, err)
-			if !strings.Contains(metrics, fmt.Sprintf("trainjobs_by_reason{reason=%q,state=%q} ", reason, state)) {
+			labels := map[string]string{"reason": reason, "state": string(state)}
+			if harness.MetricValue(env.Controller.Metrics(t), "trainjob_controller_trainjobs_by_reason", labels) == 0 {
 				return "the metrics do not show the reason " + reason
 			}
 			return ""

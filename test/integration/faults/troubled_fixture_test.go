@@ -387,9 +387,8 @@ func (f troubledFixture) expectCRDMismatch() {
 	f.t.Helper()
 	f.waitForWarning(controller.EventCRDMismatch, "CRD lacks status fields")
 
-	metrics, err := f.Controller.Get(f.t.Context(), "/metrics")
-	f.must(err)
-	if !strings.Contains(metrics, `api_writes_total{code="422",resource="trainjobs/status"`) {
+	rejected := map[string]string{"resource": "trainjobs/status", "code": "422"}
+	if harness.MetricValue(f.Controller.Metrics(f.t), "trainjob_controller_api_writes_total", rejected) == 0 {
 		f.t.Error("the metrics count no rejected status update")
 	}
 	if strings.Contains(f.controllerLog(), privateValue) {

@@ -13,34 +13,16 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/component-base/metrics/testutil"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// metricValue returns the sum of a metric's series that match the labels.
-func metricValue(all testutil.Metrics, name string, labels map[string]string) float64 {
-	var sum float64
-	for _, series := range all[name] {
-		matches := true
-		for label, value := range series.Metric {
-			if want, ok := labels[string(label)]; ok && want != string(value) {
-				matches = false
-			}
-		}
-		if matches {
-			sum += float64(series.Value)
-		}
-	}
-	return sum
-}
-
 // waitForMetric waits until a metric has the expected value.
 func waitForMetric(t *testing.T, want float64, name string, labels map[string]string) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, func() string {
-		if got := metricValue(env.Controller.Metrics(t), name, labels); got != want {
+		if got := harness.MetricValue(env.Controller.Metrics(t), name, labels); got != want {
 			return fmt.Sprintf("metric %s%v = %v, want %v", name, labels, got, want)
 		}
 		return ""
@@ -92,7 +74,11 @@ func TestLatencyMetricsAcrossRestarts(t *testing.T) {
 	notQueued := map[string]string{"suspended": "false"}
 	counts := func() []float64 {
 		all := env.Controller.Metrics(t)
-		return []float64{metricValue(all, started, notQueued), metricValue(all, running, notQueued), metricValue(all, finished, nil)}
+		return []float64{
+			harness.MetricValue(all, started, notQueued),
+			harness.MetricValue(all, running, notQueued),
+			harness.MetricValue(all, finished, nil),
+		}
 	}
 
 	env.Create(t, newJob(namespace, "job"))
@@ -125,15 +111,15 @@ func TestAPIWriteMetrics(t *testing.T) {
 	env.Create(t, newJob(namespace, "job"))
 	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	patched := map[string]string{"verb": "patch", "resource": "trainjobs/status", "code": "200"}
-	waitForMetric(t, metricValue(before, "trainjob_controller_api_writes_total", patched)+1, "trainjob_controller_api_writes_total", patched)
+	const name = "trainjob_controller_api_writes_total"
+	waitForMetric(t, harness.MetricValue(before, name, patched)+1, name, patched)
 	after := env.Controller.Metrics(t)
 	for _, labels := range []map[string]string{
 		{"verb": "create", "resource": "configmaps", "code": "201"},
 		{"verb": "create", "resource": "jobsets", "code": "201"},
 		{"verb": "patch", "resource": "trainjobs/status", "code": "200"},
 	} {
-		const name = "trainjob_controller_api_writes_total"
-		if delta := metricValue(after, name, labels) - metricValue(before, name, labels); delta != 1 {
+		if delta := harness.MetricValue(after, name, labels) - harness.MetricValue(before, name, labels); delta != 1 {
 			t.Errorf("write count increased by %v for %v, want 1", delta, labels)
 		}
 	}
@@ -151,8 +137,11 @@ func TestLeaderOnlyMetrics(t *testing.T) {
 	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	leaderMetrics := func(c *harness.Controller) []float64 {
 		all := c.Metrics(t)
-		return []float64{metricValue(all, "trainjob_controller_leader", nil), metricValue(all, "leader_election_master_status", nil),
-			min(1, metricValue(all, "trainjob_controller_trainjobs", nil))}
+		return []float64{
+			harness.MetricValue(all, "trainjob_controller_leader", nil),
+			harness.MetricValue(all, "leader_election_master_status", nil),
+			min(1, harness.MetricValue(all, "trainjob_controller_trainjobs", nil)),
+		}
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
 		return cmp.Diff([][]float64{{1, 1, 1}, {0, 0, 0}}, [][]float64{leaderMetrics(first), leaderMetrics(second)})

@@ -121,9 +121,12 @@ func TestStandbyReplicaReports(t *testing.T) {
 		t.Fatalf("got status code %d with body %s, want 200", status, body)
 	}
 	waitForProgress(t, namespace, "bert", "30")
-	if metrics, err := standby.Get(t.Context(), "/metrics"); err != nil || !strings.Contains(metrics, "\ntrainjob_controller_leader 0\n") ||
-		!strings.Contains(metrics, `trainjob_controller_progress_request_duration_seconds_count{code="200"} 1`) {
-		t.Errorf("expected the standby replica's metrics to show that it is not the leader and served one report (error: %v)", err)
+	if standby.MetricSums(t)("trainjob_controller_leader") != 0 {
+		t.Error("the standby replica's metrics show that it is the leader")
+	}
+	const requests = "trainjob_controller_progress_request_duration_seconds_count"
+	if got := harness.MetricValue(standby.Metrics(t), requests, map[string]string{"code": "200"}); got != 1 {
+		t.Errorf("the standby replica's metrics show %v accepted reports, want 1", got)
 	}
 }
 

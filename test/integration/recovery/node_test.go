@@ -174,8 +174,7 @@ func TestNodeRejectsEveryPod(t *testing.T) {
 	_, pods := f.waitForAttempt(3)
 	f.waitForWarning(controller.EventNodeAvoided, faulty)
 	f.waitForWarning(controller.EventNodeExcluded, faulty)
-	metrics, err := env.Controller.Get(t.Context(), "/metrics")
-	if harness.Must(t, err); !strings.Contains(metrics, `node_faults_total{node="`+faulty+`"}`) {
+	if harness.MetricValue(env.Controller.Metrics(t), "trainjob_controller_node_faults_total", map[string]string{"node": faulty}) == 0 {
 		t.Errorf("the metrics do not report a fault of node %s", faulty)
 	}
 

@@ -21,6 +21,23 @@ func (c *Controller) Metrics(t *testing.T) testutil.Metrics {
 	return all
 }
 
+// MetricValue returns the sum of the series of a metric that have all the given labels, or 0 if there are none.
+func MetricValue(all testutil.Metrics, name string, labels map[string]string) float64 {
+	var sum float64
+	for _, series := range all[name] {
+		matching := 0
+		for label, value := range series.Metric {
+			if want, ok := labels[string(label)]; ok && want == string(value) {
+				matching++
+			}
+		}
+		if matching == len(labels) {
+			sum += float64(series.Value)
+		}
+	}
+	return sum
+}
+
 // MetricSums reads the metrics once, and returns a function that sums all series of a metric.
 func (c *Controller) MetricSums(t *testing.T) func(name string) float64 {
 	t.Helper()
