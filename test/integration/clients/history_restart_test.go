@@ -116,9 +116,8 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 	waitForAttempt(3)
 	status := startPlugin(namespace, "status", "a").wait(t)
 	expectContains(t, status, "Running (PodsReady)", "Restarts:  2 (2 counted failures, backoff limit 2)\n", "Failure:   in attempt 2, ")
-	if strings.Contains(status, "Waiting:") {
-		t.Errorf("the status shows a healthy TrainJob as waiting:\n%s", status)
-	}
+	// Anything that the TrainJob still waits for would follow on the same line.
+	expectContains(t, status, "All training pods are ready\n")
 	expectContains(t, startPlugin(namespace, "status", "a", "-o", "jsonpath=[{.pods[*].attempt}]").wait(t), "[3 3]")
 	expectContains(t, startPlugin(namespace, "render", "a").wait(t), trainer.LabelAttempt+`: "3"`)
 	expectContains(t, startPlugin(namespace, "rerun", "a", "--dry-run", "-o", "yaml").wait(t), "backoffLimit: 2")
