@@ -43,6 +43,7 @@ jobs:
     - run: .ci/run
 
   # The test job builds Kubernetes from source. This job runs the README's commands with prebuilt binaries and without root.
+  # It uses the newest Go release, as a new contributor does, and the test job uses the oldest supported one.
   quickstart:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -52,7 +53,7 @@ jobs:
         persist-credentials: false
     - uses: actions/setup-go@4dc6199c7b1a012772edbd06daecab0f50c9053c # v6.1.0
       with:
-        go-version: "1.26"
+        go-version: stable
         check-latest: true
     - name: Add the runner's conda to PATH
       run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
