@@ -25,6 +25,10 @@ export CGO_ENABLED=0
 GOLANGCI_LINT_CACHE=$PWD/.local/golangci-lint/$(cksum <<<"$PWD" | cut -d ' ' -f 1)
 export GOLANGCI_LINT_CACHE
 
+# golangci-lint reads the standard library and the export data of the compiler, so it must support the active Go release.
+# The version above supports only Go 1.26. With a later release, compile a newer version.
+if [[ $tool == golangci-lint && $(go env GOVERSION) != go1.26* ]]; then exec go run "$go_package@v2.16.0" "$@"; fi
+
 prefix=${TRAINJOB_CLUSTER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/trainjob-controller}/conda/$tool-$version
 if [[ ! -x $prefix/bin/$tool ]] && client=$(command -v micromamba || command -v mamba || command -v conda); then
   # A failed installation is an error only if the tool cannot be compiled instead.
