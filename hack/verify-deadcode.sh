@@ -3,6 +3,9 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export CGO_ENABLED=0
+# deadcode asks the go command for its release with modules turned off, which ignores GOTOOLCHAIN.
+# It would then check a newer standard library against an older version of the language.
+PATH=$(go env GOROOT)/bin:$PATH
 
 module=github.com/trainjob/controller
 deadcode=$(go -C hack/tools tool -n deadcode)
