@@ -48,6 +48,7 @@ func TestCustomChecks(t *testing.T) {
 		"two checks":                   {changes: []specChange{withInitContainer("b"), declaring("node", "b, nccl-check")}},
 		"beside the built-in checks":   {changes: []specChange{withInheritedPreflight}},
 		"beside an undeclared sidecar": {changes: []specChange{withInitContainer("b"), declaring("node", "b"), asSidecar}},
+		"a check named preflight":      {changes: []specChange{withInitContainer("preflight"), declaring("node", "preflight")}},
 		"an empty list":                {changes: []specChange{declaring("node", "")}},
 
 		"a misspelled name":      {changes: []specChange{declaring("node", "nccl")}, wantErr: `"nccl" must be one of the pod's init containers`},

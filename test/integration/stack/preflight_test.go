@@ -195,3 +195,34 @@ func TestPreflightNodeExclusion(t *testing.T) {
 		})
 	}
 }
+
+// A mistake in a runtime's own init container is no sign of a faulty node, even if the container is named preflight.
+func TestOwnContainerNamedPreflight(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	spec := preflightRuntime(t, "torch-distributed")
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: "preflight", Image: "check:test"}}
+	env.NewRuntime(t, namespace, spec)
+	env.NewTrainJob(t, namespace, "a", func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(0)) })
+
+	exit := corev1.ContainerStateTerminated{
+		ExitCode:   128,
+		Reason:     "StartError",
+		Message:    `failed to create containerd task: exec: "/check.sh": permission denied`,
+		FinishedAt: metav1.Now(),
+	}
+	patchPodStatus(t, waitForBoundPods(t, namespace, "a", 1)["0"], corev1.PodStatus{
+		Phase:                 corev1.PodFailed,
+		InitContainerStatuses: []corev1.ContainerStatus{{Name: "preflight", State: corev1.ContainerState{Terminated: &exit}}},
+	})
+
+	status := env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, "", harness.Timeout).Status
+	if status.Restarts != 0 || status.Preflight != nil || status.LastFailure.Reason != trainer.FailureStartError {
+		t.Errorf("got %d restarts, preflight result %+v and failure %+v, want only a StartError", status.Restarts, status.Preflight, status.LastFailure)
+	}
+	for _, node := range ptr.Deref(status.Recovery, trainer.RecoveryStatus{}).Nodes {
+		if node.Faulty {
+			t.Errorf("node %s is marked as faulty", node.Name)
+		}
+	}
+}

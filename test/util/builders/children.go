@@ -69,7 +69,13 @@ func MarkTerminating(until time.Time) PodOption {
 	return func(pod *corev1.Pod) { pod.DeletionTimestamp = &metav1.Time{Time: until} }
 }
 
-// Preflight marks the pod's preflight container as terminated, with a report that contains one node-scoped check.
+// BuiltInChecks adds the init containers of the built-in preflight checks.
+func BuiltInChecks(pod *corev1.Pod) {
+	pod.Spec.InitContainers = append(pod.Spec.InitContainers,
+		corev1.Container{Name: trainer.ContainerPreflightInstall}, corev1.Container{Name: trainer.ContainerPreflight})
+}
+
+// Preflight marks the pod's built-in checks as terminated, with a report that contains one node-scoped check.
 func Preflight(exitCode int32, outcome, reason string, at time.Time) PodOption {
 	status := "Fail"
 	if outcome == "Pass" {
@@ -77,8 +83,9 @@ func Preflight(exitCode int32, outcome, reason string, at time.Time) PodOption {
 	}
 	result := `"outcome":"` + outcome + `","scope":"Node","reason":"` + reason + `","message":"check result"`
 	return func(pod *corev1.Pod) {
+		BuiltInChecks(pod)
 		pod.Status.InitContainerStatuses = []corev1.ContainerStatus{{
-			Name: "preflight",
+			Name: trainer.ContainerPreflight,
 			State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
 				ExitCode:   exitCode,
 				FinishedAt: metav1.NewTime(at),
