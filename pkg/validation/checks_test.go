@@ -85,3 +85,13 @@ func TestTrainJobWithCustomChecks(t *testing.T) {
 		t.Errorf("got %q, want the patch of the annotation to be rejected", messages(review))
 	}
 }
+
+func TestPreflightWithoutImage(t *testing.T) {
+	withoutImage := func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").InitContainers[0].Image = "" }
+	expectValid(t, "built-in checks", reviewWithoutJobRetries(makeTrainJob(), withDefaultBackoffLimit, withInheritedPreflight, withoutImage))
+
+	review := reviewTorchRuntime(withInitContainer(trainer.ContainerPreflight), withoutImage)
+	if len(review.Errors) != 1 || !strings.Contains(review.Errors[0].Error(), trainer.AnnotationPreflightInherit) {
+		t.Errorf("got %q, want one error that names the annotation", messages(review))
+	}
+}
