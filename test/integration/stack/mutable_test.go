@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -41,4 +42,25 @@ func TestRuntimeEditWhileSuspended(t *testing.T) {
 			t.Errorf("pod %s has image %s, want the original image %s", pod.Name, got, image)
 		}
 	}
+}
+
+func TestRuntimeAndSnapshotDeleted(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	spec := harness.WithHeldPods(builders.TorchSpec())
+	runtime := env.NewRuntime(t, namespace, spec)
+	env.NewTrainJob(t, namespace, "a")
+	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
+
+	env.Kubectl(t, "-n", namespace, "delete", "trainingruntime", runtime.Name)
+	// The controller must have seen that deletion, or it takes a new snapshot.
+	env.WaitForCaches(t)
+	env.Kubectl(t, "-n", namespace, "delete", "configmap", "a-runtime-snapshot")
+
+	waitForWarning(t, namespace, trainer.ReasonWaitingForRuntime, "The TrainJob cannot restart until the runtime is created again")
+	expectOutput(t, namespace, []string{"Running (PodsReady)", "snapshot deleted; runtime not found"}, "status", "a")
+
+	env.NewRuntime(t, namespace, spec)
+	env.Kubectl(t, "-n", namespace, "wait", "configmap/a-runtime-snapshot", "--for=create", "--timeout="+harness.Timeout.String())
+	expectOutput(t, namespace, []string{"Running (PodsReady)", "since the snapshot"}, "status", "a")
 }
