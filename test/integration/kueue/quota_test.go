@@ -62,6 +62,35 @@ spec:
 	harness.ExpectOutput(t, stored, `{"limits":{"cpu":"1"},"requests":{"cpu":"500m"}}`)
 }
 
+// An empty list clears the runtime's value, but Kueue omits it whenever it writes a TrainJob.
+func TestKueueOmitsEmptyLists(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	spec := withCPU(harness.WithHeldPods(builders.TorchSpec()), "500m")
+	podSpec(&spec, "node").Containers[0].Command = []string{"torchrun"}
+	podSpec(&spec, "node").Containers[0].Args = []string{"other.py"}
+	env.NewRuntime(t, namespace, spec)
+	shell := env.NewShell(t)
+	shell.Write(t, "trainjob.yaml", `
+apiVersion: trainer.kubeflow.org/v1alpha1
+kind: TrainJob
+metadata: {name: a, labels: {`+trainer.LabelKueueQueueName+`: `+harness.KueueQueue+`}}
+spec:
+  runtimeRef: {kind: TrainingRuntime, name: `+harness.RuntimeName+`}
+  trainer: {command: [], args: []}`)
+	const lists = "jsonpath={.spec.trainer.command}{.spec.trainer.args}"
+
+	// Kueue's webhook changes the TrainJob at its creation, and Kueue's controller at its admission.
+	harness.ExpectOutput(t, shell.Run(t, "kubectl create -f trainjob.yaml -o "+lists+" -n "+namespace), "[][]")
+	waitForRunningInPool(t, namespace, "a", "spot", 2)
+	harness.ExpectOutput(t, env.Kubectl(t, "get", "trainjob", "a", "-n", namespace, "-o", lists), "[][]")
+	if c := env.ListActivePods(t, namespace, "a", "node")[0].Spec.Containers[0]; len(c.Command)+len(c.Args) > 0 {
+		t.Errorf("got command %q and args %q, want those of the image", c.Command, c.Args)
+	}
+	completeTrainJob(t, namespace, "a")
+}
+
 // Kueue manages a JobSet that has the queue label if its TrainJob has none.
 func TestQueueLabelOnlyOnJobSet(t *testing.T) {
 	t.Parallel()
