@@ -115,6 +115,11 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.installConfiguredCRDs(ctx); err != nil {
 		return err
 	}
+	if c.opts.Kustomization != "" {
+		if err := c.applyKustomization(ctx); err != nil {
+			return err
+		}
+	}
 	if c.opts.Kwok {
 		if err := c.createNodes(ctx); err != nil {
 			return err
