@@ -113,6 +113,17 @@ func TestOwnership(t *testing.T) {
 	}
 }
 
+func TestConflictAdvice(t *testing.T) {
+	for kind, want := range map[string]string{
+		"JobSet":    "or delete the JobSet, which also deletes any pods and claims that it owns.",
+		"ConfigMap": "or delete the ConfigMap.",
+	} {
+		if err := CheckOwner(newJob(), kind, &metav1.ObjectMeta{Name: "x"}, "Conflict"); !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("got %q, want the suffix %q", err, want)
+		}
+	}
+}
+
 func TestProgressPath(t *testing.T) {
 	expectEqual(t, "path", "/apis/trainer.kubeflow.org/v1alpha1/namespaces/ns/trainjobs/a/status", ProgressPath("ns", "a"))
 }
