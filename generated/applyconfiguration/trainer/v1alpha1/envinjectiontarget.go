@@ -12,7 +12,7 @@ type EnvInjectionTargetApplyConfiguration struct {
 	// jobName is the name of a replicated job in the template.
 	JobName *string `json:"jobName,omitempty"`
 	// containerNames lists init containers, native sidecars or containers of the replicated job. It must not
-	// include `node`, because the environment variables are always injected into that container.
+	// include `node`, which gets the environment variables in the trainer job and cannot get them in another job.
 	ContainerNames []string `json:"containerNames,omitempty"`
 }
 
