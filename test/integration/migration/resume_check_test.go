@@ -73,6 +73,16 @@ func TestResumeCheck(t *testing.T) {
 	expectStranded(t, output, namespace, "old-snapshot")
 	expectInOutput(t, output, "enableDNSHostnames")
 
+	// A valid runtime must not stand in for a snapshot that cannot be read.
+	old.Kubectl(t, "create", "clusterrole", "reader", "--verb=get,list", "--resource=trainjobs,trainingruntimes,clustertrainingruntimes")
+	old.Kubectl(t, "create", "clusterrolebinding", "reader", "--clusterrole=reader", "--user=reader")
+	harness.Eventually(t, harness.Timeout, func() string {
+		if output := check(`kubectl() { command kubectl "$@" --as=reader; }`); !strings.Contains(output, "old-snapshot cannot resume") {
+			return "got output " + output
+		}
+		return ""
+	})
+
 	// Before v2.3, Trainer took no snapshots.
 	create(trainerv23.QueuedJobName, trainerv23.Options{Name: "no-snapshot", ExcludedKinds: []string{"ConfigMap"}})
 	old.Kubectl(t, "patch", "clustertrainingruntime", "torch", "--type=merge", "-p",
