@@ -19,9 +19,9 @@ import (
 type TrainerApplyConfiguration struct {
 	// image replaces the container's image.
 	Image *string `json:"image,omitempty"`
-	// command replaces the container's command.
+	// command replaces the container's command. An empty list clears it.
 	Command []string `json:"command,omitempty"`
-	// args replaces the container's arguments.
+	// args replaces the container's arguments. An empty list clears them.
 	Args []string `json:"args,omitempty"`
 	// env is merged into the container's environment variables by name, and takes precedence over values defined
 	// in the runtime. Environment variables set by the controller cannot be overridden.

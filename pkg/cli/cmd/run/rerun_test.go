@@ -1,6 +1,7 @@
 package run
 
 import (
+	"encoding/json"
 	"maps"
 	"testing"
 
@@ -36,6 +37,15 @@ func TestRerunOmitsGeneratedFields(t *testing.T) {
 	}
 	if len(old.Spec.RuntimePatches) != len(before.Spec.RuntimePatches) || len(old.Annotations) != len(before.Annotations) {
 		t.Error("the original TrainJob was mutated")
+	}
+}
+
+// Without the empty lists, the copy would run the runtime's command and arguments.
+func TestRerunKeepsEmptyLists(t *testing.T) {
+	job, _ := copyForRerun(builders.TrainJob("bert", builders.Trainer(trainer.Trainer{Command: []string{}, Args: []string{}})), nil)
+	got, err := json.Marshal(job.Spec.Trainer)
+	if want := `{"command":[],"args":[]}`; err != nil || string(got) != want {
+		t.Errorf("got %s and error %v, want %s", got, err, want)
 	}
 }
 
