@@ -57,7 +57,7 @@ func TestRuntimeAndSnapshotDeleted(t *testing.T) {
 	env.WaitForCaches(t)
 	env.Kubectl(t, "-n", namespace, "delete", "configmap", "a-runtime-snapshot")
 
-	waitForWarning(t, namespace, trainer.ReasonWaitingForRuntime, "The TrainJob cannot restart until the runtime is created again")
+	waitForWarning(t, namespace, trainer.ReasonWaitingForRuntime, "cannot recreate the JobSet until the runtime exists again")
 	expectOutput(t, namespace, []string{"Running (PodsReady)", "snapshot deleted; runtime not found"}, "status", "a")
 
 	env.NewRuntime(t, namespace, spec)
