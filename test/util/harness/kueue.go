@@ -94,6 +94,13 @@ func roundTripKueueSpec(spec map[string]any) (map[string]any, error) {
 	if err := convertViaJSON(spec, &typed); err != nil {
 		return nil, err
 	}
+
+	// Unlike this project's types, Kueue's omit these lists if they are empty.
+	if overrides := typed.Trainer; overrides != nil {
+		overrides.Command = append([]string(nil), overrides.Command...)
+		overrides.Args = append([]string(nil), overrides.Args...)
+	}
+
 	written := map[string]any{}
 	return written, convertViaJSON(typed, &written)
 }
