@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
 	typedcore "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 
@@ -72,10 +74,22 @@ func newConfigMapWriter(t *testing.T, namespace, user, statusVerb string, cluste
 func applyPolicies(t *testing.T) {
 	t.Helper()
 	dir := harness.ArtifactPath("admission-policy")
+	probe := create(t, trainJobs, baseJob, `metadata: {name: null, generateName: probe-}`, `spec: {trainer: {resourcesPerNode: {}}}`)
 	env.Kubectl(t, "apply", "-k", dir)
 	t.Cleanup(func() {
 		if out, err := env.TryKubectl(context.Background(), "delete", "-k", dir); err != nil {
 			t.Errorf("failed to delete the admission policy: %v\n%s", err, out)
+		}
+
+		// The API server enforces a deleted policy for a moment, and later tests edit resourcesPerNode.
+		edit := []byte(`{"spec":{"trainer":{"resourcesPerNode":{"limits":{"cpu":"1"}}}}}`)
+		var denial error
+		isAccepted := func(ctx context.Context) (bool, error) {
+			_, denial = client(trainJobs).Patch(ctx, probe.GetName(), types.MergePatchType, edit, metav1.PatchOptions{DryRun: dryRunAll})
+			return denial == nil, nil
+		}
+		if wait.PollUntilContextTimeout(context.Background(), 100*time.Millisecond, harness.Timeout, true, isAccepted) != nil {
+			t.Errorf("the deleted policy is still enforced: %v", denial)
 		}
 	})
 }
