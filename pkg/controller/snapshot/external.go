@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -36,8 +37,12 @@ const (
 // externalRuntimes reads external runtimes using discovery and the dynamic client. They are not
 // watched, so a TrainJob is requeued with backoff until its runtime exists.
 type externalRuntimes struct {
-	kinds      sets.Set[schema.GroupKind]
-	client     dynamic.Interface
+	kinds  sets.Set[schema.GroupKind]
+	client dynamic.Interface
+
+	// mapperLock serializes all use of mapper. If a lookup misses during another worker's reset, the
+	// mapper resets itself again, regardless of rediscover.
+	mapperLock sync.Mutex
 	mapper     *restmapper.DeferredDiscoveryRESTMapper
 	rediscover rate.Sometimes
 }
@@ -71,10 +76,10 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 	defer cancel()
 
 	var runtime *unstructured.Unstructured
-	mapping, err := r.mapper.RESTMappingWithContext(ctx, kind)
+	mapping, err := r.restMapping(ctx, kind)
 	if meta.IsNoMatchError(err) {
-		r.rediscover.Do(func() { r.mapper.ResetWithContext(ctx) })
-		mapping, err = r.mapper.RESTMappingWithContext(ctx, kind)
+		r.resetMapper(ctx)
+		mapping, err = r.restMapping(ctx, kind)
 	}
 
 	if err == nil {
@@ -90,7 +95,7 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 	case err == nil:
 		return runtime, nil
 	case meta.IsNoMatchError(err) || controller.KindNotServed(err):
-		r.rediscover.Do(func() { r.mapper.ResetWithContext(ctx) })
+		r.resetMapper(ctx)
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
 			"Cannot get %s because the API server does not serve the kind. "+
 				"The TrainJob will start within a minute after the CRD is installed.", describeRuntime(job))
@@ -106,4 +111,18 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 	}
 
 	return nil, fmt.Errorf("failed to get %s: %w", name, err)
+}
+
+// restMapping returns the preferred version and the scope of a kind. It runs discovery if the cache is empty.
+func (r *externalRuntimes) restMapping(ctx context.Context, kind schema.GroupKind) (*meta.RESTMapping, error) {
+	r.mapperLock.Lock()
+	defer r.mapperLock.Unlock()
+	return r.mapper.RESTMappingWithContext(ctx, kind)
+}
+
+// resetMapper empties the discovery cache, at most once per rediscoveryInterval.
+func (r *externalRuntimes) resetMapper(ctx context.Context) {
+	r.mapperLock.Lock()
+	defer r.mapperLock.Unlock()
+	r.rediscover.Do(func() { r.mapper.ResetWithContext(ctx) })
 }
