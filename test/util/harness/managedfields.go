@@ -16,6 +16,6 @@ func NestedManagedFields(apiVersion string, depth int) metav1.ManagedFieldsEntry
 		Operation:  metav1.ManagedFieldsOperationUpdate,
 		APIVersion: apiVersion,
 		FieldsType: "FieldsV1",
-		FieldsV1:   &metav1.FieldsV1{Raw: []byte(strings.Repeat(`{"f:a":`, depth) + "{}" + strings.Repeat("}", depth))},
+		FieldsV1:   metav1.NewFieldsV1(strings.Repeat(`{"f:a":`, depth) + "{}" + strings.Repeat("}", depth)),
 	}
 }
