@@ -67,7 +67,7 @@ func (server *historyServer) waitForMetric(t *testing.T, name string, labels map
 }
 
 // forgeSnapshot creates a ConfigMap in namespace that spoofs the TrainJob's runtime snapshot.
-func forgeSnapshot(t *testing.T, namespace string, job *trainer.TrainJob, name, digest, text string) {
+func forgeSnapshot(t *testing.T, namespace string, job *trainer.TrainJob, name, text string) {
 	t.Helper()
 	owner := metav1.NewControllerRef(job, trainer.SchemeGroupVersion.WithKind(trainer.TrainJobKind))
 	owner.Name = name
@@ -75,7 +75,6 @@ func forgeSnapshot(t *testing.T, namespace string, job *trainer.TrainJob, name, 
 		ObjectMeta: metav1.ObjectMeta{
 			Name:            name + "-runtime-snapshot",
 			Labels:          map[string]string{trainer.LabelTrainJobName: name},
-			Annotations:     map[string]string{"history.trainer.kubeflow.org/digest": digest},
 			OwnerReferences: []metav1.OwnerReference{*owner},
 		},
 		Data: map[string]string{runtimesnapshot.DataKey: text},
@@ -112,20 +111,23 @@ func TestHistoryForgedSnapshots(t *testing.T) {
 	database := startPostgres(t)
 	server := startHistoryServer(t, t.TempDir(), "--database="+database)
 	attacker, victim := newTenant(t, env.Namespace(t)), newTenant(t, env.Namespace(t))
-	own := server.createAndWaitForRecord(t, attacker, "own")
 
-	t.Run("a snapshot with another tenant's owner or digest is ignored", func(t *testing.T) {
+	t.Run("a snapshot with another tenant's owner is ignored", func(t *testing.T) {
 		target := server.createAndWaitForRecord(t, victim, "target")
-		forgeSnapshot(t, attacker.namespace, target.TrainJob, "target", "sha256:forged", "image: forged")
-		forgeSnapshot(t, attacker.namespace, own.TrainJob, "digest", target.Digest, "image: forged")
-		server.createAndWaitForRecord(t, victim, "barrier") // its snapshot is observed after the forged snapshots
+		forgeSnapshot(t, attacker.namespace, target.TrainJob, "target", "image: forged")
+		server.createAndWaitForRecord(t, victim, "barrier") // its snapshot is observed after the forged one
 		got := server.waitUntil(t, victim, "target", "", func(*history.Record) bool { return true })
 		if got.Snapshot != target.Snapshot || got.Digest != runtimesnapshot.Digest(got.Snapshot) {
 			t.Errorf("got snapshot %q with digest %s, want the original", got.Snapshot, got.Digest)
 		}
 	})
 	t.Run("a NUL byte in an annotation does not block database writes", func(t *testing.T) {
-		forgeSnapshot(t, attacker.namespace, own.TrainJob, "nul", "\x00", "image: forged")
+		record := server.createAndWaitForRecord(t, attacker, "nul", func(job *trainer.TrainJob) {
+			job.Annotations = map[string]string{"note": "a\x00b"}
+		})
+		if got := record.TrainJob.Annotations["note"]; got != "a\x00b" {
+			t.Errorf("got annotation %q from the database, want it unchanged", got)
+		}
 		server.createAndWaitForRecord(t, victim, "later")
 	})
 	t.Run("readiness fails while writes fail", func(t *testing.T) {
@@ -170,7 +172,7 @@ func TestHistoryLargeObjects(t *testing.T) {
 	server.waitUntil(t, victim, "old", "a deletion time", func(r *history.Record) bool { return !r.Deleted.IsZero() })
 
 	job := server.createAndWaitForRecord(t, attacker, "a").TrainJob
-	forgeSnapshot(t, attacker.namespace, job, "large", "", "a: "+rand.String(1_000_000))
+	forgeSnapshot(t, attacker.namespace, job, "large", "a: "+rand.String(1_000_000))
 	server.waitForMetric(t, "trainjob_history_dropped_updates_total", map[string]string{"namespace": attacker.namespace, "reason": "too_large"})
 	const events = 4
 	for i := range events {
