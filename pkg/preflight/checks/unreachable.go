@@ -109,10 +109,9 @@ func (c *checker) isUnreachable(ctx context.Context, host string) bool {
 	defer cancel()
 
 	_, err := c.probe(ctx, host, noIndex)
-	_, lookupFailed := errors.AsType[*net.DNSError](err)
 	rejected := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 
-	return err != nil && !lookupFailed && !rejected
+	return err != nil && !isLookupError(err) && !rejected
 }
 
 // watchNextPod returns an *unreachableError once the next pod has been unreachable for Timeout and
