@@ -61,7 +61,7 @@ func TestRun(t *testing.T) {
 		"skipped checks are listed": {
 			args: []string{"--mounts=" + dir}, reason: "Passed", log: "passed: storage; skipped: gpu, cuda, api, dns, nccl, torchrun",
 		},
-		"all checks skipped":   {env: []string{"PREFLIGHT_SKIP=all"}, reason: "AllSkipped", log: "disabled by --skip"},
+		"all checks skipped":   {env: []string{"PREFLIGHT_SKIP=all"}, reason: "AllSkipped", log: "disabled by PREFLIGHT_SKIP"},
 		"environment variable": {env: []string{"PREFLIGHT_STORAGE_PATHS=" + dir + "/none"}, exitCode: 30, reason: "StorageMissing"},
 		"flag overrides environment variable": {
 			args: []string{"--storage-paths=" + dir}, env: []string{"PREFLIGHT_STORAGE_PATHS=" + dir + "/none"}, reason: "Passed",
@@ -70,7 +70,7 @@ func TestRun(t *testing.T) {
 		"unknown variable": {env: []string{"PREFLIGHT_TIMOUT=1s"}, reason: "AllSkipped", log: "unknown environment variable PREFLIGHT_TIMOUT"},
 		"invalid variable": {env: []string{"PREFLIGHT_TIMEOUT=soon"}, exitCode: 30, reason: "InvalidConfig", log: `PREFLIGHT_TIMEOUT "soon"`},
 		"unknown flag":     {args: []string{"--nope"}, exitCode: 30, reason: "InvalidConfig", log: "--nope"},
-		"unknown check":    {args: []string{"--skip=tcp"}, exitCode: 30, reason: "InvalidConfig", log: `--skip "tcp": must be one of gpu,`},
+		"unknown check":    {args: []string{"--skip=tcp"}, exitCode: 30, reason: "InvalidConfig", log: `PREFLIGHT_SKIP "tcp": must be one of gpu,`},
 		"unknown backend":  {env: []string{"PREFLIGHT_BACKEND=ncll"}, exitCode: 30, reason: "InvalidConfig", log: "must be auto, gloo or nccl"},
 		"invalid path":     {args: []string{"--storage-paths=/a:rw"}, exitCode: 30, reason: "InvalidConfig", log: "PATH[:ro][:optional]"},
 		"invalid nnodes":   {env: []string{"PET_NNODES=0"}, exitCode: 30, reason: "InvalidConfig", log: `PET_NNODES "0"`},

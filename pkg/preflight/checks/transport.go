@@ -52,7 +52,7 @@ func (c *checker) checkTransport(res report.Result) report.Result {
 	switch {
 	case metrics.Transport == transportUnknown:
 		res = warn(report.ScopeJob, "NCCLTransportUnknown", "the container has RDMA devices, but NCCL did not log whether it uses them",
-			"set --min-bus-bandwidth to detect a slow transport")
+			"to detect a slow transport, set PREFLIGHT_MIN_BUS_BANDWIDTH"+onContainer)
 	case socketTransportRE.MatchString(metrics.Transport):
 		res = warn(report.ScopeUnknown, "RDMANotUsed", "the container has RDMA devices, but NCCL uses the transport "+metrics.Transport,
 			"use an image with libibverbs or your cloud's NCCL plugin, and check NCCL_NET, NCCL_IB_DISABLE and NCCL_IB_HCA")
