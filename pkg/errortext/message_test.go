@@ -73,3 +73,27 @@ Root Cause (first observed failure):
 		})
 	}
 }
+
+func TestTrimStartError(t *testing.T) {
+	const (
+		containerd = "failed to create containerd task: failed to create shim task: OCI runtime create failed: "
+		runc       = containerd + "runc create failed: unable to start container process: "
+		notFound   = `exec: "torchrn": executable file not found in $PATH`
+		hookFailed = "error running hook #0: exit status 1, stderr: Auto-detected mode\nnvidia-container-cli: driver not loaded"
+		otherForm  = "container create failed: runc create failed: " + notFound + ": unknown"
+	)
+
+	for name, tc := range map[string]struct{ message, want string }{
+		"runc 1.1":            {message: runc + notFound + ": unknown", want: notFound},
+		"later runc":          {message: runc + "error during container init: " + notFound, want: notFound},
+		"another OCI runtime": {message: containerd + "executable file `a` not found: unknown", want: "executable file `a` not found"},
+		"several lines":       {message: runc + "error during container init: " + hookFailed + ": unknown", want: hookFailed},
+		"unknown form":        {message: otherForm, want: otherForm},
+		"no cause":            {message: containerd, want: containerd},
+		"quoted in a log":     {message: "step 1\n" + runc + notFound, want: "step 1\n" + runc + notFound},
+	} {
+		if got := TrimStartError(tc.message); got != tc.want {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
+	}
+}

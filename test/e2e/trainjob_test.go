@@ -28,6 +28,21 @@ func TestXGBoostCompletion(t *testing.T) {
 		then("three processes ran all steps", expectTrainingRuns(1, 3, 10))
 }
 
+func TestMistypedCommand(t *testing.T) {
+	t.Parallel()
+	spec := torchRuntime()
+	withBackoffLimit(1)(&spec)
+	given(t, "a TrainJob whose command does not exist", spec, builders.Trainer(trainer.Trainer{Command: []string{"torchrn", "t.py"}})).
+		then("it uses its retry, and fails with a message that starts with the cause", func(s *scenario) {
+			const cause = `exec: "torchrn": executable file not found`
+			if message := s.waitForFailure(trainer.ReasonBackoffLimitExceeded).Status.Message; !strings.HasPrefix(message, cause) {
+				s.t.Errorf("got message %q, want it to start with %q", message, cause)
+			}
+			s.checkRestarts(1)
+			s.checkCountedFailures(2)
+		})
+}
+
 // Completion indexes start at 0 in each Job, so a shell expression computes each pod's rank. Training fails on duplicate ranks.
 func TestTrainerReplicas(t *testing.T) {
 	skipIfShort(t)

@@ -36,9 +36,10 @@ func TestFromPod(t *testing.T) {
 			}},
 		},
 		"the container could not start": {
-			`phase: Failed, containerStatuses: [{name: node, state: {terminated: {exitCode: 128, reason: StartError}}}]`,
+			`phase: Failed, containerStatuses: [{name: node, state: {terminated: {exitCode: 128, reason: StartError, message:
+  "failed to create containerd task: failed to create shim task: OCI runtime create failed: runc create failed: no such file"}}}]`,
 			Pod{Terminated: true, Failure: &trainer.Failure{
-				Category: trainer.CategoryError, Reason: "StartError", ContainerName: "node", ExitCode: new(int32(128)),
+				Category: trainer.CategoryError, Reason: "StartError", Message: "no such file", ContainerName: "node", ExitCode: new(int32(128)),
 			}},
 		},
 		"preempted": {
