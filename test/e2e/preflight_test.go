@@ -283,8 +283,9 @@ func TestPreflightFatalFailure(t *testing.T) {
 		then("its status reports only the node that runs pod 2", func(s *scenario) {
 			pod := s.pod(2)
 			want := fmt.Sprintf("(pod 2, node %s, container preflight)", pod.Spec.NodeName)
-			if message := s.getJob().Status.Message; !strings.HasPrefix(message, "StorageMissing: ") || !strings.Contains(message, want) {
-				s.t.Errorf("got message %q, want it to start with StorageMissing and contain %q", message, want)
+			const cause = "StorageMissing: /shared/pod-2: no such file or directory; "
+			if message := s.getJob().Status.Message; !strings.HasPrefix(message, cause) || !strings.Contains(message, want) {
+				s.t.Errorf("got message %q, want it to start with %q and contain %q", message, cause, want)
 			}
 		})
 }

@@ -33,7 +33,9 @@ func TestStorage(t *testing.T) {
 		for _, optional := range []string{dir, missing + "2"} {
 			got := runStorage(t, optional+":optional", missing)
 			expectResult(t, got, report.Fatal, report.ScopeJob, "StorageMissing")
-			expectMessage(t, got, missing+": ")
+			if want := missing + ": no such file or directory"; got.Message != want {
+				t.Errorf("got message %q, want %q", got.Message, want)
+			}
 		}
 	})
 	t.Run("warns if an optional path is missing", func(t *testing.T) {

@@ -53,6 +53,17 @@ func New(checks []Check) Report {
 	}
 }
 
+// MessageAfterReason returns a report's message for display after its reason. It omits the name of
+// the check if the reason starts with it, as StorageMissing does.
+func MessageAfterReason(reason, message string) string {
+	check, rest, found := strings.Cut(message, ": ")
+	if found && strings.HasPrefix(strings.ToLower(reason), check) {
+		return rest
+	}
+
+	return message
+}
+
 // Compact encodes the report as JSON of at most limit bytes, for use as a termination message. It
 // omits the message, hint, faulty pods and duration of each check, and truncates the top-level
 // message as needed. It returns an error if the result still exceeds the limit.
