@@ -286,7 +286,7 @@ func TestValidateAddedQueueLabel(t *testing.T) {
 	}
 }
 
-// The API server does not call the webhook for a change of labels, so any user can make a stored
+// The API server does not call the webhook for most changes of labels, so any user can make a stored
 // TrainJob oversized.
 func TestUpdateOversizedTrainJob(t *testing.T) {
 	many := func(count int) map[string]string {

@@ -28,7 +28,7 @@ func TestWebhookUnavailable(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, runtimeWithHeldPods())
 	env.NewTrainJob(t, namespace, "running")
-	env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
+	env.NewTrainJob(t, namespace, "queued", builders.Suspend(true), harness.WithQueueName)
 	env.WaitForState(t, namespace, "running", trainer.TrainJobRunning, "", harness.Timeout)
 	env.WaitForState(t, namespace, "queued", trainer.TrainJobSuspended, "", harness.Timeout)
 	stopWebhookServer(t)
