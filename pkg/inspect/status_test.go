@@ -102,6 +102,41 @@ func TestRuntimeDrift(t *testing.T) {
 	}
 }
 
+// Kubeflow Trainer's snapshot holds the whole object, so its digest is never that of our encoding.
+func TestRuntimeDriftOfTrainersSnapshot(t *testing.T) {
+	runtime := builders.ClusterTrainingRuntime("torch", builders.TorchSpec())
+	runtime.APIVersion = trainer.SchemeGroupVersion.String()
+	runtime.Kind = trainer.ClusterTrainingRuntimeKind
+	runtime.ResourceVersion = "298"
+	runtime.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: "{}"}
+	data, err := yaml.Marshal(runtime)
+	if err != nil {
+		t.Fatal(err)
+	}
+	snapshot := &corev1.ConfigMap{Data: map[string]string{runtimesnapshot.DataKey: string(data)}}
+	job := builders.TrainJob("bert")
+	job.Status.RuntimeSnapshot = runtimesnapshot.Reference(snapshot)
+
+	edited := runtime.DeepCopy()
+	edited.Spec.MLPolicy.NumNodes = new(int32(7))
+
+	for name, tc := range map[string]struct {
+		snapshot *corev1.ConfigMap
+		runtime  *trainer.ClusterTrainingRuntime
+		want     RuntimeDrift
+	}{
+		"not edited":        {snapshot: snapshot, runtime: runtime, want: RuntimeUnchanged},
+		"edited":            {snapshot: snapshot, runtime: edited, want: RuntimeChanged},
+		"cannot be read":    {runtime: runtime, want: RuntimeUnknown},
+		"cannot be decoded": {snapshot: &corev1.ConfigMap{}, runtime: runtime, want: RuntimeUnknown},
+	} {
+		o := &Objects{TrainJob: job, Snapshot: tc.snapshot, Runtime: runtimesnapshot.FromClusterTrainingRuntime(tc.runtime)}
+		if got := NewStatus(o, builders.Time(1)).Runtime.Drift; got != tc.want {
+			t.Errorf("%s: got drift %s, want %s", name, got, tc.want)
+		}
+	}
+}
+
 func TestStatusOmitsReplacedPods(t *testing.T) {
 	first, second, other := podFromYAML(t, "old", "0", "{}"), podFromYAML(t, "new", "0", "{}"), podFromYAML(t, "other", "1", "{}")
 	second.CreationTimestamp = metav1.NewTime(builders.Time(20))

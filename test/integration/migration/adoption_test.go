@@ -2,6 +2,7 @@ package migration
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -521,4 +522,34 @@ func TestAdoptTrainJobsThatWaitedPastTheirDeadline(t *testing.T) {
 			t.Errorf("TrainJob %s is %s with status.lifecycle %+v, want %s with a deadline from Resume", name, status.State, status.Lifecycle, want)
 		}
 	}
+}
+
+func TestStatusComparesRuntimeWithTrainersSnapshot(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	shell := env.NewShell(t)
+	shell.AddPlugin(t)
+	status := func(job string) string { return shell.Run(t, "kubectl trainjob status -n "+f.namespace+" "+job) }
+
+	// The snapshot of a TrainingRuntime has the namespace in which it was recorded.
+	moveSnapshot := func(object *unstructured.Unstructured) {
+		if data, found, _ := unstructured.NestedString(object.Object, "data", "runtime"); found {
+			data = strings.Replace(data, "namespace: default", "namespace: "+f.namespace, 1)
+			harness.Must(t, unstructured.SetNestedField(object.Object, data, "data", "runtime"))
+		}
+	}
+	jobs := []string{trainerv23.RunningJobName, trainerv23.RunningMPIJobName}
+	for _, job := range jobs {
+		createLegacyJob(t, f.namespace, job, trainerv23.Options{MutateFunc: moveSnapshot})
+	}
+	f.uids = f.currentUIDs(t)
+	f.env.EnsureController(t)
+
+	for _, job := range jobs {
+		f.expectSnapshot(t, job, true)
+		expectInOutput(t, status(job), ", unchanged since the snapshot")
+	}
+
+	env.Kubectl(t, "patch", "trainingruntime", "mpi", "-n", f.namespace, "--type=merge", "-p", `{"spec":{"mlPolicy":{"numNodes":3}}}`)
+	expectInOutput(t, status(trainerv23.RunningMPIJobName), ", changed since the snapshot")
 }
