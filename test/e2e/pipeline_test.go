@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bytes"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,7 +23,7 @@ import (
 
 // objectStore rejects the first download, never finishes the first upload, and rejects the next four.
 const objectStore = `
-import http.server, importlib.util, itertools, os, time
+import http.server, importlib.util, itertools, os, socket, time
 
 dataset = os.path.dirname(importlib.util.find_spec("sklearn").origin) + "/datasets/data/digits.csv.gz"
 downloads, uploads = itertools.count(1), itertools.count(1)
@@ -47,6 +48,8 @@ class Store(http.server.BaseHTTPRequestHandler):
         self.send_response(200)
         self.end_headers()
 
+if socket.has_dualstack_ipv6():
+    http.server.ThreadingHTTPServer.address_family = socket.AF_INET6
 server = http.server.ThreadingHTTPServer(("", 8000), Store)
 print("the store is ready", flush=True)
 server.serve_forever()
@@ -144,7 +147,7 @@ func (r *recovery) startObjectStore() string {
 		return ""
 	})
 
-	url := "http://" + pod.Status.PodIP + ":8000/object"
+	url := "http://" + net.JoinHostPort(pod.Status.PodIP, "8000") + "/object"
 	env.Kubectl(t, "-n", r.namespace, "create", "secret", "generic", "pipeline-upload", "--from-literal=url="+url)
 
 	return url
