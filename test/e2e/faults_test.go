@@ -19,7 +19,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/e2e/testbed"
-	"github.com/trainjob/controller/test/util/nodes"
 )
 
 const (
@@ -236,7 +235,7 @@ func (r *recovery) checkLostPodIsNotInDNS(lost *corev1.Pod) {
 	}
 
 	resolver := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(nodes.Gateway, "53"))
+		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(testCluster.Gateway(), "53"))
 	}}
 	host := fmt.Sprintf("%s.%s.%s.svc.cluster.local.", lost.Spec.Hostname, lost.Spec.Subdomain, lost.Namespace)
 	addresses, _ := resolver.LookupHost(r.t.Context(), host) // The name no longer resolves if the TrainJob has completed.

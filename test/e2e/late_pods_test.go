@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"strings"
 	"testing"
@@ -64,6 +65,10 @@ func (tr *training) ungate(attempt, index int) {
 }
 
 func testLateTracker(t *testing.T) {
+	if netip.MustParseAddr(testCluster.Gateway()).Is6() {
+		t.Skip("this test needs IPv4 as the first IP family, because its tracker listens on 0.0.0.0")
+	}
+
 	tr := startXGBoostWorker(t)
 	plugin := tr.pluginForEditor()
 	time.Sleep(150 * time.Second) // Without the wait, this is long enough to use up all retries.

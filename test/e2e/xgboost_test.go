@@ -15,7 +15,7 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// TestXGBoostExampleOnIPv6 runs the example's script on this machine, because the nodes have only IPv4.
+// TestXGBoostExampleOnIPv6 runs the example's script on this machine, because the nodes have only IPv4 by default.
 func TestXGBoostExampleOnIPv6(t *testing.T) {
 	skipIfShort(t)
 	skipWithoutFrameworks(t)

@@ -80,7 +80,7 @@ func create(opts Options, bin Binaries) (*Cluster, error) {
 	if err := os.MkdirAll(c.path("logs"), 0o755); err != nil {
 		return nil, fmt.Errorf("failed to create the cluster directory: %w", err)
 	}
-	ca, err := createPKI(c.path("pki"), opts.Address)
+	ca, err := createPKI(c.path("pki"), opts)
 	if err != nil {
 		return nil, err
 	}

@@ -11,10 +11,12 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -210,10 +212,14 @@ func (c *Cluster) apiServerAccessArgs() []string {
 		}
 		return args
 	}
+	var serviceNetworks []string
+	for _, network := range c.opts.ServiceNetworks {
+		serviceNetworks = append(serviceNetworks, network.String())
+	}
 	return []string{
-		"--bind-address=0.0.0.0",
+		"--bind-address=0.0.0.0", // Go listens on both IP families for this address.
 		"--advertise-address=" + c.opts.Address,
-		"--service-cluster-ip-range=10.0.0.0/24",
+		"--service-cluster-ip-range=" + strings.Join(serviceNetworks, ","),
 		"--authorization-mode=Node,RBAC",
 		"--enable-admission-plugins=NodeRestriction",
 		"--kubelet-client-certificate=" + c.pki("kubelet-client.crt"),
@@ -382,7 +388,7 @@ func (c *Cluster) EtcdURL() string { return c.url("http", etcdPort) }
 // server returns the API server URL to use in kubeconfig files.
 func (c *Cluster) server() string {
 	if c.opts.Address != "" {
-		return fmt.Sprintf("https://%s:%d", c.opts.Address, c.port(apiPort))
+		return "https://" + net.JoinHostPort(c.opts.Address, strconv.Itoa(c.port(apiPort)))
 	}
 	return c.url("https", apiPort)
 }

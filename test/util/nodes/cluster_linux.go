@@ -14,7 +14,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"text/template"
@@ -32,7 +31,7 @@ import (
 // function of Enter, because the Environment has no network access.
 func Prepare(ctx context.Context, out io.Writer, sourceDir string) error {
 	binaries, err := cluster.Prepare(ctx, cluster.Options{
-		Address:           Gateway,
+		Address:           ipv4.address(gatewayHost), // Any address selects the binaries for real nodes.
 		ControllerManager: true,
 		Scheduler:         true,
 		JobSetController:  true,
@@ -63,11 +62,12 @@ var Names = []string{"n1", "n2"}
 // Cluster is a cluster with real nodes.
 type Cluster struct {
 	*cluster.Cluster
-	dir     string
-	out     io.Writer
-	core    kubernetes.Interface
-	nodes   map[string]*exec.Cmd
-	loginds map[string]*logind
+	dir      string
+	out      io.Writer
+	core     kubernetes.Interface
+	nodes    map[string]*exec.Cmd
+	loginds  map[string]*logind
+	families []family
 }
 
 // NodeReadyTimeout is how long to wait for a node to become ready. It is long enough for a heavily loaded machine.
@@ -76,7 +76,12 @@ const NodeReadyTimeout = 3 * time.Minute
 // Start starts a control plane and its nodes, and returns when pods can run. The cluster runs
 // until the Environment exits. It uses the default node timeouts of Kubernetes.
 func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
-	o.Cluster.Dir, o.Cluster.Address, o.Cluster.Kwok = filepath.Join(e.Dir, "cluster"), Gateway, false
+	o.Cluster.Dir = filepath.Join(e.Dir, "cluster")
+	o.Cluster.Kwok = false
+	o.Cluster.Address = e.families[0].address(gatewayHost)
+	for _, f := range e.families {
+		o.Cluster.ServiceNetworks = append(o.Cluster.ServiceNetworks, f.ServiceNetwork)
+	}
 	// Package cluster extends this period for simulated nodes. Restore the default of Kubernetes.
 	o.Cluster.ControllerManagerFlags = append([]string{"--node-monitor-grace-period=50s"}, o.Cluster.ControllerManagerFlags...)
 	out := discardIfNil(o.Cluster.Out)
@@ -89,12 +94,13 @@ func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		Cluster: controlPlane,
-		dir:     e.Dir,
-		out:     out,
-		core:    core,
-		nodes:   map[string]*exec.Cmd{},
-		loginds: map[string]*logind{},
+		Cluster:  controlPlane,
+		dir:      e.Dir,
+		out:      out,
+		core:     core,
+		nodes:    map[string]*exec.Cmd{},
+		loginds:  map[string]*logind{},
+		families: e.families,
 	}
 	if err := c.startDNS(ctx); err != nil {
 		return nil, fmt.Errorf("failed to start CoreDNS: %w", err)
@@ -120,17 +126,23 @@ func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 
 // prepareNode writes a node's configuration.
 func (c *Cluster) prepareNode(i int, name string, o Options) error {
+	dir := filepath.Join(c.dir, name)
 	n := nodeConfig{
-		Name: name, Dir: filepath.Join(c.dir, name), CgroupParent: filepath.Base(c.dir), Gateway: Gateway, PodNetwork: podNetwork,
-		Address: nodeAddress(i), PodCIDR: podCIDR(i), Routes: map[string]string{}, Binaries: c.Binaries(),
-		CA: filepath.Join(c.Dir(), "pki", "ca.crt"), Images: o.Images, SandboxImage: o.SandboxImage,
+		Name:            name,
+		Index:           i,
+		Dir:             dir,
+		CgroupParent:    filepath.Base(c.dir),
+		Families:        c.families,
+		Binaries:        c.Binaries(),
+		CA:              filepath.Join(c.Dir(), "pki", "ca.crt"),
+		Kubeconfig:      filepath.Join(dir, "kubelet.kubeconfig"),
+		ProxyKubeconfig: filepath.Join(dir, "proxy.kubeconfig"),
+		Images:          o.Images,
+		Gateway:         c.Gateway(),
+		Registry:        Registry,
+		RegistryMirror:  net.JoinHostPort(c.Gateway(), registryPort),
+		SandboxImage:    o.SandboxImage,
 	}
-	for j := range Names {
-		if i != j {
-			n.Routes[podCIDR(j)] = nodeAddress(j)
-		}
-	}
-	n.Kubeconfig, n.ProxyKubeconfig = filepath.Join(n.Dir, "kubelet.kubeconfig"), filepath.Join(n.Dir, "proxy.kubeconfig")
 	data, err := json.Marshal(n)
 	if err != nil {
 		return err
@@ -140,24 +152,20 @@ func (c *Cluster) prepareNode(i int, name string, o Options) error {
 		c.WriteKubeconfig(n.ProxyKubeconfig, "system:kube-proxy"))
 }
 
-func nodeAddress(i int) string { return fmt.Sprintf("10.250.0.%d", 11+i) }
+// Gateway returns the address of the control plane and of cluster DNS on the node bridge, in the
+// primary IP family. Pods can reach any test server that listens on this address.
+func (c *Cluster) Gateway() string { return c.families[0].address(gatewayHost) }
 
-// hardwareAddress returns the MAC address of the interface with the given IP address.
-func hardwareAddress(address string) string {
-	return append(net.HardwareAddr{0x02, 0x00}, net.ParseIP(address).To4()...).String()
+// AddAddress adds and returns another address like Gateway, for a test server whose port is in use
+// there. lastByte must be at least 50, because the nodes have the lower addresses.
+func (c *Cluster) AddAddress(lastByte byte) (string, error) {
+	primary := c.families[0]
+	return primary.address(host(lastByte)), primary.addAddress(host(lastByte), bridge)
 }
 
-// addNeighborCommand returns a command that adds a permanent ARP entry for a node. Without it, connections to a
-// disconnected node would fail quickly with "no route to host". In a routed network, they time out.
-func addNeighborCommand(address, device string) string {
-	return fmt.Sprintf("ip neighbor replace %s lladdr %s dev %s nud permanent", address, hardwareAddress(address), device)
-}
-
-func podCIDR(i int) string { return fmt.Sprintf("10.244.%d.0/24", 1+i) }
-
-// PodNetwork returns the address range of the pods on a node.
-func PodNetwork(name string) netip.Prefix {
-	return netip.MustParsePrefix(podCIDR(slices.Index(Names, name)))
+// PodNetwork returns the address range of the pods on a node, in the primary IP family.
+func (c *Cluster) PodNetwork(name string) netip.Prefix {
+	return c.families[0].PodCIDR(nodeIndex(name))
 }
 
 // launchNode starts a node and connects it to the bridge.
@@ -177,13 +185,19 @@ func (c *Cluster) launchNode(name string) error {
 		return fmt.Errorf("failed to start node %s: %w", name, err)
 	}
 	c.nodes[name] = cmd
-	i := nodeIndex(name)
-	return runCommands(
+	err = runCommands(
 		fmt.Sprintf("ip link add name %s type veth peer name eth0 netns %d", name, cmd.Process.Pid),
 		fmt.Sprintf("ip link set %s master %s up", name, bridge),
-		fmt.Sprintf("ip route replace %s via %s", podCIDR(i), nodeAddress(i)),
-		addNeighborCommand(nodeAddress(i), bridge),
 	)
+	if err != nil {
+		return err
+	}
+	for _, f := range c.families {
+		if err := f.addRouteToNode(nodeIndex(name), bridge); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func nodeIndex(name string) int {
@@ -264,11 +278,13 @@ func (c *Cluster) HostPath(node, path string) string {
 // The control plane is not a node, so this instance uses the first node's name. The Service network needs an explicit
 // route, because there is no default route and the kernel performs a route lookup before it applies DNAT.
 func (c *Cluster) startProxy() error {
-	if err := runCommands("ip route add " + serviceNetwork + " dev " + bridge); err != nil {
-		return err
+	for _, f := range c.families {
+		if err := run("ip", "route", "add", f.ServiceNetwork.String(), "dev", bridge); err != nil {
+			return err
+		}
 	}
 	kubeconfig := filepath.Join(c.dir, Names[0], "proxy.kubeconfig")
-	return c.startComponent(cluster.KubeProxy, proxyArgs(kubeconfig, Names[0], Gateway)...)
+	return c.startComponent(cluster.KubeProxy, proxyArgs(kubeconfig, Names[0], c.families, gatewayHost)...)
 }
 
 // startComponent runs a binary in the control plane's network namespace.
@@ -315,7 +331,7 @@ func (c *Cluster) startDNS(ctx context.Context) error {
 		return err
 	}
 	var out bytes.Buffer
-	if err := t.Execute(&out, map[string]string{"Gateway": Gateway, "Kubeconfig": kubeconfig}); err != nil {
+	if err := t.Execute(&out, map[string]string{"Gateway": c.Gateway(), "Kubeconfig": kubeconfig}); err != nil {
 		return err
 	}
 	if err := os.WriteFile(file, out.Bytes(), 0o644); err != nil {

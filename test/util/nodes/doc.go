@@ -18,6 +18,9 @@
 // The environment has only a loopback interface and the bridge that connects the nodes, with no
 // external network. Download and build everything in prepare, which runs on the host.
 //
+// The network uses IPv4, unless the environment variable TRAINJOB_IP_FAMILIES is "IPv6",
+// "IPv4,IPv6" or "IPv6,IPv4".
+//
 // When the binary exits for any reason, the kernel kills every process in the environment. A cleanup process
 // on the host then removes the cgroups and the working directory.
 //

@@ -31,16 +31,20 @@ const namespaceCloneFlags = syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscal
 // there. It returns the exit code of work, or 1 if setup fails. In the cleanup, init and node
 // processes, it does not return.
 func Enter(prepare func() error, work func(Environment) int) int {
+	families, err := parseFamilies(os.Getenv(familiesEnv))
+	if err != nil {
+		return reportError(err)
+	}
 	dir := os.Getenv(dirEnv)
 	switch os.Getenv(stageEnv) {
 	case stageCleanup:
 		os.Exit(reportError(runCleanup(dir)))
 	case stageInit:
-		os.Exit(runInit())
+		os.Exit(runInit(families))
 	case stageNode:
 		os.Exit(reportError(runNode(dir)))
 	case stageInside:
-		return work(Environment{Dir: dir})
+		return work(Environment{Dir: dir, families: families})
 	}
 	if err := checkPrerequisites(); err != nil {
 		return reportError(err)
@@ -183,18 +187,11 @@ func runCleanup(dir string) error {
 
 // runInit is PID 1 of the environment. It sets up the network, starts the child process that runs the callback, and
 // reaps orphaned processes. It exits when that child exits, which kills all other processes in the environment.
-func runInit() (code int) {
+func runInit(families []family) (code int) {
 	err := errors.Join(
 		syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""),
 		syscall.Mount("proc", "/proc", "proc", 0, ""),
-		runCommands(
-			"ip link set lo up",
-			// By default, a bridge takes its address from a port. A change of address would remove its ARP entries.
-			"ip link add "+bridge+" address "+hardwareAddress(Gateway)+" type bridge",
-			"ip addr add "+Gateway+"/24 dev "+bridge,
-			"ip link set "+bridge+" up",
-		),
-		os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644),
+		createBridge(families),
 	)
 	if err != nil {
 		return reportError(fmt.Errorf("failed to set up the environment: %w", err))
@@ -208,6 +205,26 @@ func runInit() (code int) {
 	}
 	_, status := reapChildren(cmd.Process.Pid)
 	return status.ExitStatus()
+}
+
+// createBridge creates the bridge that connects the control plane to the nodes.
+func createBridge(families []family) error {
+	err := runCommands(
+		"ip link set lo up",
+		// By default, a bridge takes its address from a port. A change of address would remove its
+		// neighbor entries.
+		"ip link add "+bridge+" address "+gatewayHost.hardwareAddress()+" type bridge",
+		"ip link set "+bridge+" up",
+	)
+	if err != nil {
+		return err
+	}
+	for _, f := range families {
+		if err := errors.Join(f.addAddress(gatewayHost, bridge), f.enableForwarding()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // reapChildren reaps child processes until one of pids exits, and returns its PID and status.

@@ -14,21 +14,19 @@ import (
 type Environment struct {
 	// Dir is the working directory. It is removed when the environment exits.
 	Dir string
+
+	families []family
 }
 
-// Gateway is the address of the control plane and of cluster DNS on the node bridge. Pods can reach any test
-// server that listens on this address.
-const Gateway = "10.250.0.1"
+// Registry is the name of an image registry that a test can start. The nodes pull its images from
+// the same port of Cluster.Gateway.
+const Registry = "localhost:" + registryPort
 
-// Registry is the name of an image registry that a test can start. The nodes pull its images from the same port of Gateway.
-const Registry = "localhost:5000"
-
-// Network settings. serviceNetwork must match the API server's Service IP range.
+// Network settings.
 const (
 	bridge              = "nodes"
-	podNetwork          = "10.244.0.0/16"
-	serviceNetwork      = "10.0.0.0/24"
 	proxyMetricsAddress = "127.0.0.1:10249"
+	registryPort        = "5000"
 )
 
 // requiredPackages maps each required command to the Debian package that provides it.

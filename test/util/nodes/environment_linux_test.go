@@ -63,7 +63,8 @@ func startEnvironment(t *testing.T, mode string, wrapper ...string) (*exec.Cmd, 
 	}
 	wrapper = append(wrapper, self)
 	cmd := exec.Command(wrapper[0], wrapper[1:]...)
-	cmd.Env = append(os.Environ(), enterEnv+"="+mode, "TMPDIR="+t.TempDir())
+	// These tests start no nodes, so the IP families that the user selected do not apply.
+	cmd.Env = append(os.Environ(), enterEnv+"="+mode, "TMPDIR="+t.TempDir(), familiesEnv+"=")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {

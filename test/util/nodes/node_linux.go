@@ -21,18 +21,18 @@ import (
 // nodeConfig is the configuration of a node's init process. It is stored in the node's directory.
 type nodeConfig struct {
 	Name            string
+	Index           int // position in Names
 	Dir             string
 	CgroupParent    string
-	Address         string // IP address on the bridge
-	PodCIDR         string
-	Routes          map[string]string // pod CIDR to node address, for the other nodes
+	Families        []family
 	Binaries        cluster.Binaries
 	CA              string
 	Kubeconfig      string
 	ProxyKubeconfig string
 	Images          []string
 	Gateway         string
-	PodNetwork      string
+	Registry        string
+	RegistryMirror  string // host and port from which the node pulls the images of Registry
 	CNI             string
 	SandboxImage    string
 }
@@ -62,12 +62,14 @@ func runNode(dir string) error {
 	if err := n.importImages(); err != nil {
 		return err
 	}
+	addresses := joinFamilies(n.Families, func(f family) string { return f.address(nodeHost(n.Index)) })
 	kubelet, err := n.start("kubelet", n.Binaries.Path(cluster.Kubelet), "--config="+n.path("kubelet.yaml"),
-		"--kubeconfig="+n.Kubeconfig, "--hostname-override="+n.Name, "--node-ip="+n.Address, "--v=2")
+		"--kubeconfig="+n.Kubeconfig, "--hostname-override="+n.Name, "--node-ip="+addresses, "--v=2")
 	if err != nil {
 		return err
 	}
-	proxy, err := n.start("kube-proxy", n.Binaries.Path(cluster.KubeProxy), proxyArgs(n.ProxyKubeconfig, n.Name, n.Address)...)
+	proxy, err := n.start("kube-proxy", n.Binaries.Path(cluster.KubeProxy),
+		proxyArgs(n.ProxyKubeconfig, n.Name, n.Families, nodeHost(n.Index))...)
 	if err != nil {
 		return err
 	}
@@ -77,10 +79,11 @@ func runNode(dir string) error {
 }
 
 // proxyArgs returns the kube-proxy arguments. They prevent kube-proxy from changing host-wide conntrack settings.
-func proxyArgs(kubeconfig, node, address string) []string {
+func proxyArgs(kubeconfig, node string, families []family, h host) []string {
+	podNetworks := joinFamilies(families, func(f family) string { return f.PodNetwork.String() })
 	return []string{
-		"--kubeconfig=" + kubeconfig, "--proxy-mode=nftables", "--hostname-override=" + node, "--bind-address=" + address,
-		"--cluster-cidr=" + podNetwork, "--metrics-bind-address=" + proxyMetricsAddress,
+		"--kubeconfig=" + kubeconfig, "--proxy-mode=nftables", "--hostname-override=" + node, "--bind-address=" + families[0].address(h),
+		"--cluster-cidr=" + podNetworks, "--metrics-bind-address=" + proxyMetricsAddress,
 		"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0",
 	}
 }
@@ -159,19 +162,34 @@ func (n nodeConfig) connect() error {
 	if err != nil {
 		return err
 	}
-	commands := []string{
-		"ip link set lo up",
-		"ip addr add " + n.Address + "/24 dev eth0",
-		"ip link set eth0 address " + hardwareAddress(n.Address) + " up",
-		"ip route add default via " + n.Gateway,
-	}
-	for network, via := range n.Routes {
-		commands = append(commands, "ip route add "+network+" via "+via, addNeighborCommand(via, "eth0"))
-	}
-	if err := runCommands(commands...); err != nil {
+	if err := runCommands("ip link set lo up", "ip link set eth0 address "+nodeHost(n.Index).hardwareAddress()+" up"); err != nil {
 		return err
 	}
-	return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644)
+	for _, f := range n.Families {
+		if err := n.configureFamily(f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// configureFamily sets up the node's address and routes for one IP family.
+func (n nodeConfig) configureFamily(f family) error {
+	if err := f.addAddress(nodeHost(n.Index), "eth0"); err != nil {
+		return err
+	}
+	if err := runCommands("ip route add default via " + f.address(gatewayHost)); err != nil {
+		return err
+	}
+	for i := range Names {
+		if i == n.Index {
+			continue
+		}
+		if err := f.addRouteToNode(i, "eth0"); err != nil {
+			return err
+		}
+	}
+	return f.enableForwarding()
 }
 
 // importImages waits for containerd and loads the images.

@@ -4,7 +4,7 @@ failCgroupV1: false
 cgroupDriver: cgroupfs
 cgroupRoot: /{{.CgroupParent}}/{{.Name}}
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
-clusterDNS: [{{.Gateway}}]
+clusterDNS: ["{{.Gateway}}"]
 clusterDomain: cluster.local
 resolvConf: {{.Dir}}/resolv.conf
 failSwapOn: false
