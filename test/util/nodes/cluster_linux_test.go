@@ -2,17 +2,22 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
 
 	"github.com/trainjob/controller/test/util/cluster"
 )
@@ -77,17 +82,28 @@ func runLifecycle(e Environment) int {
 		do   func(context.Context, *Cluster) error
 	}{
 		{"a pod runs on each node", func(ctx context.Context, c *Cluster) error { return c.runPodOnEachNode(ctx, "first") }},
+		{"the API server is reachable through its Service", func(ctx context.Context, c *Cluster) error { return c.callService(ctx) }},
 		{"a disconnected node becomes unreachable", func(ctx context.Context, c *Cluster) error {
 			if err := c.Disconnect(Names[1]); err != nil {
 				return err
 			}
 			return c.waitForReady(ctx, Names[1], corev1.ConditionUnknown)
 		}},
+		{"connections to its pod time out", func(ctx context.Context, c *Cluster) error {
+			// Expire the neighbor entries that the kernel has learned, as it does after about a minute.
+			if err := runCommands("ip neighbor flush dev " + bridge); err != nil {
+				return err
+			}
+			return c.dialPod(ctx, "first-"+Names[1], os.IsTimeout)
+		}},
 		{"a reconnected node becomes ready", func(ctx context.Context, c *Cluster) error {
 			if err := c.Reconnect(Names[1]); err != nil {
 				return err
 			}
 			return c.waitForReady(ctx, Names[1], corev1.ConditionTrue)
+		}},
+		{"its pod is reachable again", func(ctx context.Context, c *Cluster) error {
+			return c.dialPod(ctx, "first-"+Names[1], isRefused)
 		}},
 		{"a killed node becomes unreachable", func(ctx context.Context, c *Cluster) error {
 			if err := c.KillNode(Names[0]); err != nil {
@@ -100,6 +116,9 @@ func runLifecycle(e Environment) int {
 				return err
 			}
 			return c.runPodOnEachNode(ctx, "second")
+		}},
+		{"its new pod is reachable", func(ctx context.Context, c *Cluster) error {
+			return c.dialPod(ctx, "second-"+Names[0], isRefused)
 		}},
 		{"the kubelet terminates the pods of a node that shuts down", func(ctx context.Context, c *Cluster) error {
 			if err := c.ShutDownNode(Names[1]); err != nil {
@@ -155,6 +174,49 @@ func (c *Cluster) runPodOnEachNode(ctx context.Context, name string) error {
 		}
 	}
 	return nil
+}
+
+// isRefused reports whether a connection has reached a pod, which listens on no port.
+func isRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+
+// dialPod checks that a pod has one address in each IP family, in order, and that a connection to
+// each has the expected result.
+func (c *Cluster) dialPod(ctx context.Context, name string, isExpected func(error) bool) error {
+	pod, err := c.core.CoreV1().Pods(metav1.NamespaceDefault).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	if len(pod.Status.PodIPs) != len(c.families) {
+		return fmt.Errorf("got pod addresses %v, want %d", pod.Status.PodIPs, len(c.families))
+	}
+	for i, f := range c.families {
+		address := pod.Status.PodIPs[i].IP
+		if !f.PodNetwork.Contains(netip.MustParseAddr(address)) {
+			return fmt.Errorf("got pod address %s, want one in %s", address, f.PodNetwork)
+		}
+		// The kernel reports "no route to host" after three seconds without a neighbor entry.
+		_, err := net.DialTimeout("tcp", net.JoinHostPort(address, "80"), 5*time.Second)
+		if !isExpected(err) {
+			return fmt.Errorf("unexpected result of a connection to %s: %v", address, err)
+		}
+	}
+	return nil
+}
+
+// callService waits until the API server responds on the address of the kubernetes Service, with a
+// certificate that is valid for it.
+func (c *Cluster) callService(ctx context.Context) error {
+	service, err := c.core.CoreV1().Services(metav1.NamespaceDefault).Get(ctx, "kubernetes", metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	config := c.RESTConfig()
+	config.Host = "https://" + net.JoinHostPort(service.Spec.ClusterIP, "443")
+	client, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		return err
+	}
+	return pollUntilSuccess(ctx, func() error { return client.RESTClient().Get().AbsPath("/version").Do(ctx).Error() })
 }
 
 // waitForReady waits until a node's Ready condition has the given status.
