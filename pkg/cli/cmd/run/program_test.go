@@ -1,0 +1,45 @@
+package run
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"testing/fstest"
+)
+
+func TestWithSlashes(t *testing.T) {
+	root := t.TempDir()
+	if err := os.CopyFS(root, fstest.MapFS{"outside.py": {}, "p/train.py": {}, "p/a/b.yaml": {}, "p/my runs/lr=1/c.pt": {}}); err != nil {
+		t.Fatal(err)
+	}
+	dir := os.DirFS(root + "/p")
+
+	for arg, want := range map[string]string{
+		`.\train.py`:                "./train.py",
+		`a\b.yaml`:                  "a/b.yaml",
+		`./a\b.yaml`:                "./a/b.yaml",
+		`.\a\`:                      "./a/",
+		`.\`:                        "./",
+		`--config=.\a\b.yaml`:       "--config=./a/b.yaml",
+		`.\my runs\lr=1\c.pt`:       "./my runs/lr=1/c.pt",
+		`resume=my runs\lr=1\c.pt`:  "resume=my runs/lr=1/c.pt",
+		`a\d+=a\b.yaml`:             `a\d+=a/b.yaml`,
+		`a\d+`:                      `a\d+`,
+		`a\.`:                       `a\.`,
+		`a\..`:                      `a\..`,
+		`\a`:                        `\a`,
+		`--separator=\`:             `--separator=\`,
+		`.\a\missing`:               `.\a\missing`,
+		`..\outside.py`:             `..\outside.py`,
+		`python .\train.py && ls a`: `python .\train.py && ls a`,
+		"":                          "",
+	} {
+		args := []string{"python", arg}
+		if got := withSlashes(args, dir, '\\'); !slices.Equal(got, []string{"python", want}) {
+			t.Errorf("%s on Windows: got %q, want %q", arg, got, want)
+		}
+		if got := withSlashes(args, dir, '/'); !slices.Equal(got, []string{"python", arg}) {
+			t.Errorf("%s on Linux: got %q, want no change", arg, got)
+		}
+	}
+}
