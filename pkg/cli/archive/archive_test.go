@@ -111,6 +111,12 @@ func TestSelection(t *testing.T) {
 				files data/a/vocab data/a/big data/big data/small/x conf/a conf/a.key`,
 			want: "conf/a data/a/vocab data/small/x",
 		},
+		"UTF-8 with a byte order mark and CRLF": {
+			script: `printf '\357\273\277data/\r\n*.log\r\n' > .gitignore; printf '\357\273\277!data/vocab\r\nprivate/\r\n' > .trainjobignore
+				files a.log data/big data/vocab private/a`,
+			want: "data/vocab",
+		},
+		"UTF-16 in an omitted directory": {script: `files a lib/b; printf 'b\0' > lib/.gitignore; echo lib > .trainjobignore`, want: "a"},
 		"defaults": {
 			script: `git init -q; mkfifo pipe; files .env a/.env a/__pycache__/x trainjob-logs/a/x py312/pyvenv.cfg conda/conda-meta/x env/cartpole.py`,
 			want:   "env/cartpole.py",
@@ -125,6 +131,20 @@ func TestSelection(t *testing.T) {
 				t.Errorf("got files %q, want %q", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestIgnoreFileInUTF16(t *testing.T) {
+	files := []string{"p/.trainjobignore", "p/.gitignore", ".gitignore", "p/a/.gitignore", "p/lib/.gitignore", ".git/info/exclude"}
+	for _, file := range files {
+		for name, start := range map[string]string{"written": `\377\376`, "appended": `*.log\n`} {
+			t.Run(name+" "+file, func(t *testing.T) {
+				dir := newProject(t, `git init -q; git init -q p/lib; files p/a/x .git/info/exclude; printf '`+start+`x\0\r\0\n\0' > `+file)
+				if _, err := Scan(t.Context(), filepath.Join(dir, "p")); !strings.Contains(fmt.Sprint(err), file+" has lines that are not in UTF-8") {
+					t.Errorf("got error %v, want a rejection of %s", err, file)
+				}
+			})
+		}
 	}
 }
 
