@@ -168,6 +168,10 @@ func TestCredentials(t *testing.T) {
 			want:     "parse.py",
 			withheld: "admin.conf deploy sa.json",
 		},
+		"in UTF-16": {
+			script:   `printf 'client-key-data: LS0tLS1C\r\n' | iconv -f UTF-8 -t UTF-16 > admin.conf`,
+			withheld: "admin.conf",
+		},
 		"included": {
 			script: `printf '!ca.pem\n!.hydra/\n!.config/app' > .trainjobignore
 				files ca.pem .hydra/a/b .hydra/.token .hydra/tls.key .config/app .config/other/token`,
