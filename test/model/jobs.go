@@ -21,6 +21,9 @@ import (
 	"github.com/trainjob/controller/test/util/podstatus"
 )
 
+// slowJobStatusDelay is long enough for the controller to end an attempt in the meantime.
+const slowJobStatusDelay = 10 * time.Second
+
 // jobState holds what the simulated Job controller knows about one Job.
 type jobState struct {
 	// overQuota is true if the Job can never create a pod.
@@ -80,6 +83,9 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 	status := &next.Status
 	counted := state.countFinishedPods(next, owned)
 	state.conclude(next)
+	if hasCondition(next, batchv1.JobFailureTarget) {
+		s.checker.onJobFailing(next)
+	}
 	finishing := hasCondition(next, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet)
 	occupied := s.deleteExcessPods(next, owned)
 
@@ -116,6 +122,9 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 	if !equality.Semantic.DeepEqual(status, &job.Status) {
 		// The status shows why pods were deleted only after they have been.
 		sleep(ctx, randomDuration(random, 50*time.Millisecond))
+		if s.slowJobStatus.Load() {
+			sleep(ctx, slowJobStatusDelay)
+		}
 		modify(s, actorJob, key{resource: jobs, name: job.Name}, func(stored *batchv1.Job) {
 			if stored.UID == job.UID {
 				stored.Status = *status

@@ -609,3 +609,46 @@ func TestNodeLossBeforeUnobservedSuspension(t *testing.T) {
 		resumeJobs()
 	})
 }
+
+// A failing Job deletes its other pods before it updates its status. The controller can end the
+// attempt in between.
+func TestAttemptEndsBeforeJobReportsFailure(t *testing.T) {
+	t.Run("the rendezvous times out", func(t *testing.T) {
+		runScript(t, waitingJob, restartedOnce, func(s *script) {
+			s.lacksNode.Store(true)
+			s.startTrainJob(2)
+			time.Sleep(longRun)
+
+			s.lacksNode.Store(false)
+			s.slowJobStatus.Store(true)
+			host := s.pod(0)
+			host.timeOut(s.ctx)
+			s.settle()
+			s.slowJobStatus.Store(false)
+
+			s.awaitNextAttempt(host)
+			s.wantCause(host.execution.missingPod)
+		})
+	})
+
+	t.Run("a crash that matches a FailJob rule is counted, but retried", func(t *testing.T) {
+		settings := waitingJob
+		settings.failsJob = true
+		want := restartedOnce
+		want.counted = 1
+
+		runScript(t, settings, want, func(s *script) {
+			s.backoffLimit = 1
+			s.startTrainJob(2)
+
+			s.slowJobStatus.Store(true)
+			crashed := s.pod(0)
+			s.inject(crashed, podCrashed)
+			s.stopDeletedPods()
+			s.slowJobStatus.Store(false)
+
+			s.awaitNextAttempt(crashed)
+			s.wantCause(crashed.pod)
+		})
+	})
+}
