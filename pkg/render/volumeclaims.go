@@ -103,7 +103,7 @@ func newVolumeClaim(job *trainer.TrainJob, template *corev1.PersistentVolumeClai
 	claim := &corev1.PersistentVolumeClaim{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaim"},
 		ObjectMeta: metav1.ObjectMeta{
-			Name:        template.Name + "-" + job.Name,
+			Name:        volumeClaimName(template, job.Name),
 			Namespace:   job.Namespace,
 			Labels:      template.Labels,
 			Annotations: template.Annotations,
@@ -132,4 +132,21 @@ func mountedVolumes(pod *corev1.PodSpec) sets.Set[string] {
 func mountsHostPath(pod *corev1.PodSpec) bool {
 	mounts := mountedVolumes(pod)
 	return slices.ContainsFunc(pod.Volumes, func(volume corev1.Volume) bool { return volume.HostPath != nil && mounts.Has(volume.Name) })
+}
+
+// VolumeClaimNames returns the names of the claims that JobSet creates from the volumeClaimPolicies
+// of js. It returns only the first 50, so that a caller can afford to read each claim.
+func VolumeClaimNames(js *jobset.JobSet) []string {
+	var names []string
+	for _, policy := range js.Spec.VolumeClaimPolicies {
+		for i := range policy.Templates {
+			names = append(names, volumeClaimName(&policy.Templates[i], js.Name))
+		}
+	}
+
+	return names[:min(len(names), maxVolumeClaims)]
+}
+
+func volumeClaimName(template *corev1.PersistentVolumeClaim, jobSetName string) string {
+	return template.Name + "-" + jobSetName
 }
