@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -68,11 +69,7 @@ func TestLostPodOfDeletedTrainJob(t *testing.T) {
 	kubelet.disconnect(old[1].Spec.NodeName)
 	f.waitFor("a message that names the node", func(s *trainer.TrainJobStatus) bool { return strings.Contains(s.Message, old[1].Spec.NodeName) })
 
-	trainJobs := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace)
-	job := env.TrainJob(t, f.namespace, jobName)
-	harness.Must(t, trainJobs.Delete(t.Context(), jobName, metav1.DeleteOptions{}))
-	_, err := trainJobs.Create(t.Context(), &trainer.TrainJob{ObjectMeta: metav1.ObjectMeta{Name: jobName}, Spec: job.Spec}, metav1.CreateOptions{})
-	harness.Must(t, err)
+	f.recreateTrainJob()
 
 	var pods []*corev1.Pod
 	f.waitUntil("new pods", func() bool {
@@ -141,10 +138,7 @@ func TestLostMPIWorkerBlocksJobDeletion(t *testing.T) {
 	env.StopControllerForTest(t)
 	kubelet.disconnect(worker.Spec.NodeName)
 	kubelet.exitContainer(launcher, mainContainer, mpirunError)
-	f.waitUntil("the foreground deletion of the worker Job", func() bool {
-		job, err := jobLister.Jobs(f.namespace).Get(jobName + "-node-0")
-		return err == nil && slices.Contains(job.Finalizers, metav1.FinalizerDeleteDependents)
-	})
+	f.waitForForegroundDeletion(jobName + "-node-0")
 	env.EnsureController(t)
 	harness.Must(t, env.WaitForWebhooks(t.Context()))
 
@@ -213,4 +207,126 @@ func TestAllNodesReboot(t *testing.T) {
 		}
 	}
 	expectCounts(t, f.complete(), 2, 0)
+}
+
+// JobSet deletes the Job of the MPI workers in the foreground when it restarts or completes. A lost
+// worker then keeps that Job, whose name the next TrainJob needs.
+func TestLostPodKeepsJobOfDeletedTrainJob(t *testing.T) {
+	t.Parallel()
+	restartedByJobSet := func(runtime *trainer.ClusterTrainingRuntime) {
+		runtime.Spec.RunPolicy = nil
+		runtime.Spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 1}
+	}
+
+	for name, tc := range map[string]struct {
+		options  []runtimeOption
+		launcher exit
+		suspends bool
+	}{
+		"JobSet restarts without a backoffLimit":     {options: []runtimeOption{restartedByJobSet}, launcher: mpirunError},
+		"JobSet completes with a backoffLimit":       {},
+		"the next TrainJob is suspended and resumed": {suspends: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runtime := bundledRuntime(t, mpiRuntime, tc.options...)
+			useDedicatedNodes(t, runtime, numRanks+1)
+			f := newFixture(t, runtime)
+			_, pods := f.waitForAttempt(1)
+			launcher, worker := pods[0], pods[1]
+
+			kubelet.disconnect(worker.Spec.NodeName)
+			kubelet.exitContainer(launcher, mainContainer, tc.launcher)
+			f.waitForForegroundDeletion(jobName + "-node-0")
+			f.recreateTrainJob()
+			if tc.suspends {
+				f.suspendBlockedJobSet()
+			}
+
+			f.followAdviceForLostPod(worker, trainer.ReasonPodStuckTerminating, `An earlier Job "a-node-0" is still being deleted`)
+		})
+	}
+}
+
+// Kubernetes keeps a deleted claim until no pod uses it. With a backoffLimit the controller creates
+// the next claim, and otherwise JobSet does.
+func TestLostPodKeepsClaimOfDeletedTrainJob(t *testing.T) {
+	t.Parallel()
+	for name, options := range map[string][]runtimeOption{
+		"with a backoffLimit":    nil,
+		"without a backoffLimit": {withoutRunPolicy},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env.ProvisionVolumes(t)
+			runtime := bundledRuntime(t, "torchtune-llama3.2-1b", options...)
+			useDedicatedNodes(t, runtime, numRanks+1)
+			f := newFixture(t, runtime)
+			_, pods := f.waitForAttempt(1)
+
+			kubelet.disconnect(pods[1].Spec.NodeName)
+			f.recreateTrainJob()
+
+			f.followAdviceForLostPod(pods[1], trainer.ReasonVolumeClaimConflict, `PersistentVolumeClaim "initializer-a" is being deleted`)
+		})
+	}
+}
+
+func (f fixture) waitForForegroundDeletion(name string) {
+	f.t.Helper()
+	f.waitUntil("the foreground deletion of Job "+name, func() bool {
+		job, err := jobLister.Jobs(f.namespace).Get(name)
+		return err == nil && slices.Contains(job.Finalizers, metav1.FinalizerDeleteDependents)
+	})
+}
+
+// suspendBlockedJobSet suspends and resumes the TrainJob once it has a blocker. Its JobSet stays
+// suspended while it is blocked.
+func (f fixture) suspendBlockedJobSet() {
+	f.t.Helper()
+	f.waitFor("a blocker", func(s *trainer.TrainJobStatus) bool { return s.BlockedBy != nil })
+
+	env.Kubectl(f.t, "-n", f.namespace, "patch", "trainjob", jobName, "--type=merge", "-p", harness.SuspendPatch)
+	f.waitFor("Suspended", func(s *trainer.TrainJobStatus) bool { return s.State == trainer.TrainJobSuspended })
+	env.Kubectl(f.t, "-n", f.namespace, "patch", "trainjob", jobName, "--type=merge", "-p", harness.ResumePatch)
+	f.waitFor("Pending", func(s *trainer.TrainJobStatus) bool { return s.State == trainer.TrainJobPending })
+}
+
+// recreateTrainJob deletes the TrainJob, and creates another with the same name and spec.
+func (f fixture) recreateTrainJob() {
+	f.t.Helper()
+	trainJobs := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace)
+	job := &trainer.TrainJob{ObjectMeta: metav1.ObjectMeta{Name: jobName}, Spec: env.TrainJob(f.t, f.namespace, jobName).Spec}
+	harness.Must(f.t, trainJobs.Delete(f.t.Context(), jobName, metav1.DeleteOptions{}))
+	job, err := trainJobs.Create(f.t.Context(), job, metav1.CreateOptions{})
+	harness.Must(f.t, err)
+
+	harness.Eventually(f.t, timeout, func() string {
+		if cached, err := trainJobLister.TrainJobs(f.namespace).Get(jobName); err != nil || cached.UID != job.UID {
+			return "the cache does not have the new TrainJob"
+		}
+		return ""
+	})
+}
+
+// followAdviceForLostPod waits for a message that names a lost pod, and checks its reason and how
+// it starts. It then runs the command in the message, after which the TrainJob must train.
+func (f fixture) followAdviceForLostPod(lost *corev1.Pod, reason, cause string) {
+	f.t.Helper()
+	status := f.waitFor("a message that names the lost pod", func(s *trainer.TrainJobStatus) bool {
+		return strings.Contains(s.Message, lost.Name)
+	})
+	f.t.Logf("%s/%s: %s", status.State, status.Reason, status.Message)
+	if status.State != trainer.TrainJobPending || status.Reason != reason || !strings.HasPrefix(status.Message, cause) {
+		f.t.Errorf("want Pending/%s and a message that starts with %q", reason, cause)
+	}
+
+	command := regexp.MustCompile(`kubectl ([^(]+)`).FindStringSubmatch(status.Message)
+	if command == nil {
+		f.t.Fatal("the message has no command")
+	}
+	env.Kubectl(f.t, strings.Fields(command[1])...)
+
+	f.waitForAttempt(1)
+	expectCounts(f.t, f.complete(), 0, 0)
 }
