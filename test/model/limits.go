@@ -11,4 +11,5 @@ const (
 	limitOutdatedCause       = "limit: The status shows an outdated cause"
 	limitDeletionWaits       = "limit: A foreground deletion waits for a lost pod"
 	limitJobSetWaits         = "limit: JobSet waits for a lost pod"
+	limitEarlierJob          = "limit: A lost pod blocks the next TrainJob of the same name"
 )

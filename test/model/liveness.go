@@ -214,6 +214,9 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		c.checkStartedJob(job, js)
 	case js != nil && c.restartWaitsForLostPod(js):
 		c.count(limitJobSetWaits)
+	case js != nil && c.isJobNameTaken(js) && status.State == trainer.TrainJobPending:
+		// JobSet fails before it reports the suspension, for which a resume waits.
+		c.count(limitEarlierJob)
 	case status.State != trainer.TrainJobPending || !slices.Contains(blockers, status.Reason):
 		c.addViolationf("TrainJob %s has no running JobSet and is %s/%s, want Pending with one of %v",
 			job.Name, status.State, status.Reason, blockers)
@@ -227,6 +230,16 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 func (c *checker) restartWaitsForLostPod(js *jobset.JobSet) bool {
 	return slices.ContainsFunc(c.listUnfinishedPods(c.attempts[js.UID]), func(pod *corev1.Pod) bool {
 		return isLost(pod) && pod.Labels[labelRestartAttempt] != fmt.Sprint(js.Status.Restarts)
+	})
+}
+
+// isJobNameTaken reports whether a Job of an earlier JobSet is being deleted, and has a name that
+// js needs. Only a lost pod makes that last. JobSet reports the conflict in an Event, which the
+// model does not have.
+func (c *checker) isJobNameTaken(js *jobset.JobSet) bool {
+	return c.attempts[js.UID].anyRun(func(run *jobRun) bool {
+		other := c.server.objects[jobKey(js.Name, run.name)]
+		return other != nil && other.GetDeletionTimestamp() != nil && getOwnerUID(other) != js.UID
 	})
 }
 
@@ -352,18 +365,13 @@ func (c *checker) checkHealthyJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		return
 	}
 
-	// A lost pod can keep a Job of an earlier JobSet. JobSet reports that conflict in an Event, which the model does not have.
-	a := c.attempts[js.UID]
-	nameIsTaken := a.anyRun(func(run *jobRun) bool {
-		other := c.server.objects[jobKey(js.Name, run.name)]
-		return other != nil && other.GetDeletionTimestamp() != nil && getOwnerUID(other) != js.UID
-	})
-	if nameIsTaken {
-		c.count("steady state: Job of an earlier JobSet")
+	if c.isJobNameTaken(js) {
+		c.count(limitEarlierJob)
 		return
 	}
 
 	// A step that can run has finished by now, so the first unfinished job is the trainer job or is blocked.
+	a := c.attempts[js.UID]
 	unfinishedJobs := filter(c.stages(), func(name string) bool { return a.includes(name) && !a.run(name).complete })
 	if len(unfinishedJobs) == 0 {
 		c.addViolationf("TrainJob %s is still %s, although all of its stages are complete", job.Name, job.Status.State)

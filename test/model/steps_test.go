@@ -180,9 +180,7 @@ func (st story) play(s *script) {
 	s.advanceTo("")
 
 	for name, want := range st.runs {
-		if got := s.countRuns(name); got != want {
-			s.t.Errorf("Replicated job %s has started in %d attempts, want %d", name, got, want)
-		}
+		s.wantRuns(name, want)
 	}
 }
 
@@ -286,6 +284,109 @@ func TestLostSideJobOfPredecessor(t *testing.T) {
 		s.settle()
 		s.startTrainJob(1)
 	})
+}
+
+// JobSet cannot report a suspension while it fails to create a Job, so the TrainJob resumes only
+// once the lost pod is gone.
+func TestResumeBehindLostSideJobOfPredecessor(t *testing.T) {
+	events := func(s *script) (lost *rank) {
+		s.startTrainJob(1)
+		side := s.podOf(sideJob)
+		s.exit(s.pod(0), 0)
+		s.settle()
+		s.loseNode(side)
+		time.Sleep(nodeLostAfter)
+
+		s.delete(actorUser, scriptedJob, deleteBackground)
+		s.settle()
+		s.startTrainJob(1)
+		s.patch(actorUser, scriptedJob, harness.SuspendPatch)
+		s.settle()
+		s.patch(actorUser, scriptedJob, harness.ResumePatch)
+		s.settle()
+
+		return side
+	}
+	settings := settings{pipeline: pipeline{hasSideJob: true}}
+
+	t.Run("the pod remains", func(t *testing.T) {
+		want := result{state: trainer.TrainJobPending, reason: trainer.ReasonWaitingForPods}
+		runScript(t, settings, want, func(s *script) { events(s) })
+	})
+
+	t.Run("its node is deleted", func(t *testing.T) {
+		runScript(t, settings, running, func(s *script) { events(s).deleteNode(s.ctx) })
+	})
+}
+
+// The evicted upload keeps terminating, so the attempt outlasts the evaluator in both cases.
+func TestEvaluatorFinishesAroundEvictionOfUpload(t *testing.T) {
+	settings := settings{restartedBy: actorController, pipeline: pipeline{hasEvaluator: true, hasUpload: true}}
+	want := completed
+	want.restarts = 1
+
+	for name, tc := range map[string]struct {
+		finishesFirst bool
+		trainingRuns  int
+	}{
+		"before it, and training is kept":    {finishesFirst: true, trainingRuns: 1},
+		"after it, and training is repeated": {trainingRuns: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, settings, want, func(s *script) {
+				s.startTrainJob(1)
+				evaluator := s.podOf(evaluatorJob)
+				s.exit(s.pod(0), 0)
+				s.settle()
+
+				if tc.finishesFirst {
+					s.exit(evaluator, 0)
+				}
+				s.inject(s.podOf(uploadJob), podEvicted)
+				if !tc.finishesFirst {
+					s.exit(evaluator, 0)
+				}
+
+				s.advanceTo("")
+				s.wantRuns(trainerJob, tc.trainingRuns)
+			})
+		})
+	}
+}
+
+// The tokenizer finishes while the deleted pod of a parallel step is terminating.
+func TestStepFinishesInFailedAttempt(t *testing.T) {
+	settings := settings{restartedBy: actorController, pipeline: pipeline{initializers: 3}}
+	want := completed
+	want.restarts = 1
+
+	for name, tc := range map[string]struct {
+		removesInput  bool
+		tokenizerRuns int
+	}{
+		"it is kept if all pods remain":                     {tokenizerRuns: 1},
+		"it is repeated if the pod of its input is removed": {removesInput: true, tokenizerRuns: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, settings, want, func(s *script) {
+				s.startTrainJob(1)
+				download := s.podOf(datasetJob)
+				s.exit(download, 0)
+				s.settle()
+
+				s.inject(s.podOf(modelJob), podDeleted)
+				if tc.removesInput {
+					download.drain()
+					s.settle()
+				}
+				s.exit(s.podOf(tokenizerJob), 0)
+
+				s.advanceTo("")
+				s.wantRuns(datasetJob, 1)
+				s.wantRuns(tokenizerJob, tc.tokenizerRuns)
+			})
+		})
+	}
 }
 
 // The pod is gone before the controller sees that its Job has given up.
@@ -502,12 +603,14 @@ func (s *script) takeNewSnapshot() {
 	s.settle()
 }
 
-// countRuns returns the number of attempts in which a replicated job has started.
-func (s *script) countRuns(name string) int {
+// wantRuns checks the number of attempts in which a replicated job has started.
+func (s *script) wantRuns(name string, want int) {
+	s.t.Helper()
 	s.server.mu.Lock()
 	defer s.server.mu.Unlock()
 
 	h := s.checker.histories[s.server.objects[scriptedJob].GetUID()]
-
-	return len(filter(h.allAttempts, func(a *attempt) bool { return a.run(name).started }))
+	if got := len(filter(h.allAttempts, func(a *attempt) bool { return a.run(name).started })); got != want {
+		s.t.Errorf("Replicated job %s has started in %d attempts, want %d", name, got, want)
+	}
 }
