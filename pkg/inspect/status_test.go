@@ -100,6 +100,15 @@ func TestRuntimeDrift(t *testing.T) {
 			t.Errorf("got runtime %+v, want drift %s and snapshot %s", got, want, snapshot.Name)
 		}
 	}
+
+	// The view role cannot read ConfigMaps.
+	job.Status.RuntimeSnapshot = runtimesnapshot.Reference(snapshot)
+	for want, current := range map[RuntimeDrift]*trainer.ClusterTrainingRuntime{RuntimeUnchanged: runtime, RuntimeChanged: edited} {
+		o := &Objects{TrainJob: job, Runtime: runtimesnapshot.FromClusterTrainingRuntime(current)}
+		if got := NewStatus(o, builders.Time(1)).Runtime.Drift; got != want {
+			t.Errorf("got drift %s without the snapshot, want %s", got, want)
+		}
+	}
 }
 
 // Kubeflow Trainer's snapshot holds the whole object, so its digest is never that of our encoding.
@@ -115,6 +124,8 @@ func TestRuntimeDriftOfTrainersSnapshot(t *testing.T) {
 	}
 	snapshot := &corev1.ConfigMap{Data: map[string]string{runtimesnapshot.DataKey: string(data)}}
 	job := builders.TrainJob("bert")
+	job.Status.JobsStatus = []trainer.JobStatus{{Name: "node", Active: 1}} // Trainer has started it.
+	job.Status.Lifecycle = new(trainjob.Limits(job))
 	job.Status.RuntimeSnapshot = runtimesnapshot.Reference(snapshot)
 
 	edited := runtime.DeepCopy()
