@@ -148,6 +148,25 @@ func TestIgnoreFileInUTF16(t *testing.T) {
 	}
 }
 
+func TestIgnoreFileWithWindowsPath(t *testing.T) {
+	for pattern, isRejected := range map[string]bool{
+		`.\private\s.txt`: true,
+		`!.\.env`:         true,
+		`data\raw`:        true,
+		`private\`:        true,
+		`\#notes`:         false,
+		`a\ b\[1\]`:       false,
+		`a\ `:             false,
+		`a\\b`:            false,
+		`# see C:\data`:   false,
+	} {
+		dir := newProject(t, `files train.py; printf '%s\r\n' '`+pattern+`' > .trainjobignore`)
+		if _, err := Scan(t.Context(), dir); (err != nil) != isRejected {
+			t.Errorf("%s: got error %v, want a rejection: %t", pattern, err, isRejected)
+		}
+	}
+}
+
 func TestCredentials(t *testing.T) {
 	const planted = `files train.py .ssh/id_ed25519 .aws/credentials .netrc .kube/config deploy.pem`
 	for name, tc := range map[string]struct{ script, want, withheld string }{
