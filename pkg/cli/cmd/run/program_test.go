@@ -42,4 +42,8 @@ func TestWithSlashes(t *testing.T) {
 			t.Errorf("%s on Linux: got %q, want no change", arg, got)
 		}
 	}
+
+	if got := withSlashes([]string{`.\a\missing.sh`}, dir, '\\'); got[0] != "./a/missing.sh" {
+		t.Errorf("got %q for a missing script, want the form in which it is reported as missing", got)
+	}
 }
