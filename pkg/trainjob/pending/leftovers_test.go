@@ -45,6 +45,15 @@ func TestJobOfDeletedJobSet(t *testing.T) {
 			reason:   "JobSetConflict",
 			advice:   "check its finalizers",
 		},
+		"a quota rejects the Job first": {
+			children: podinfo.Children{
+				Events:  map[types.UID]*podinfo.Event{js.UID: {Message: "exceeded quota: q", Time: builders.Time(10)}},
+				OldJobs: oldJob(0),
+				OldPods: lostPod("p", "old"),
+			},
+			reason: "QuotaExceeded",
+			advice: "increase the quota",
+		},
 		"its name is not needed, or it is gone": {
 			children: podinfo.Children{Events: rejection, OldJobs: oldJob(1), OldPods: lostPod("p", "old")},
 			reason:   "CreationFailed",
