@@ -214,17 +214,6 @@ func (c *checker) onJobStarted(job *batchv1.Job, t *execution) {
 	}
 }
 
-// onJobFailing records that the Job controller has decided to fail a Job. It deletes the Job's pods
-// before it updates the status, and those deletions can already end the attempt.
-func (c *checker) onJobFailing(job *batchv1.Job) {
-	c.server.mu.Lock()
-	defer c.server.mu.Unlock()
-
-	if a := c.attempts[types.UID(job.Labels[jobset.JobSetUIDKey])]; job.Labels[labelRestartAttempt] == fmt.Sprint(a.restarts) {
-		a.run(getJobName(job)).failing = true
-	}
-}
-
 // onJobSynced records the Job controller's conclusions. succeeded holds the pods that it has counted as succeeded.
 func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	c.server.mu.Lock()

@@ -83,9 +83,6 @@ func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batch
 	status := &next.Status
 	counted := state.countFinishedPods(next, owned)
 	state.conclude(next)
-	if hasCondition(next, batchv1.JobFailureTarget) {
-		s.checker.onJobFailing(next)
-	}
 	finishing := hasCondition(next, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet)
 	occupied := s.deleteExcessPods(next, owned)
 

@@ -610,9 +610,9 @@ func TestNodeLossBeforeUnobservedSuspension(t *testing.T) {
 	})
 }
 
-// A failing Job deletes its other pods before it updates its status. The controller can end the
+// A failing Job deletes its other pods before it updates its status. The controller must not end the
 // attempt in between.
-func TestAttemptEndsBeforeJobReportsFailure(t *testing.T) {
+func TestJobReportsFailureLate(t *testing.T) {
 	t.Run("the rendezvous times out", func(t *testing.T) {
 		runScript(t, waitingJob, restartedOnce, func(s *script) {
 			s.lacksNode.Store(true)
@@ -631,11 +631,10 @@ func TestAttemptEndsBeforeJobReportsFailure(t *testing.T) {
 		})
 	})
 
-	t.Run("a crash that matches a FailJob rule is counted, but retried", func(t *testing.T) {
+	t.Run("a crash that matches a FailJob rule is not retried", func(t *testing.T) {
 		settings := waitingJob
 		settings.failsJob = true
-		want := restartedOnce
-		want.counted = 1
+		want := result{state: trainer.TrainJobFailed, reason: trainer.FailureError, counted: 1}
 
 		runScript(t, settings, want, func(s *script) {
 			s.backoffLimit = 1
@@ -647,7 +646,8 @@ func TestAttemptEndsBeforeJobReportsFailure(t *testing.T) {
 			s.stopDeletedPods()
 			s.slowJobStatus.Store(false)
 
-			s.awaitNextAttempt(crashed)
+			time.Sleep(2 * slowJobStatusDelay)
+			s.settle()
 			s.wantCause(crashed.pod)
 		})
 	})

@@ -58,6 +58,8 @@ type Job struct {
 	MissingPods bool
 	// PodGroup is the name of the kube-scheduler PodGroup that the Job's pods belong to, or "".
 	PodGroup string
+	// Active is the number of pods that had neither terminated nor been deleted at the Job's last sync.
+	Active int32
 	// Succeeded is the number of pods that have succeeded.
 	Succeeded int32
 	// TemplateGeneration is the pod template's trainer.AnnotationTemplateGeneration.
@@ -83,6 +85,7 @@ func FromJob(job *batchv1.Job) *Job {
 		HasSuccessPolicy:   job.Spec.SuccessPolicy != nil,
 		KeepsFailedPods:    job.Spec.Template.Spec.RestartPolicy == corev1.RestartPolicyNever,
 		StartedAt:          ptr.Deref(job.Status.StartTime, job.CreationTimestamp).Time,
+		Active:             job.Status.Active,
 		Succeeded:          job.Status.Succeeded,
 		TemplateGeneration: textutil.Truncate(job.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration], 32),
 	}

@@ -11,11 +11,11 @@ func TestFromJob(t *testing.T) {
 		job  string
 		want Job
 	}{
-		"missing pods":    {`{spec: {parallelism: 2}, status: {active: 1}}`, Job{Size: 2, CreatedPods: 1, MissingPods: true}},
-		"all pods active": {`{spec: {parallelism: 2}, status: {active: 2}}`, Job{Size: 2, CreatedPods: 2}},
+		"missing pods":    {`{spec: {parallelism: 2}, status: {active: 1}}`, Job{Size: 2, CreatedPods: 1, Active: 1, MissingPods: true}},
+		"all pods active": {`{spec: {parallelism: 2}, status: {active: 2}}`, Job{Size: 2, CreatedPods: 2, Active: 2}},
 		"has uncounted pods": {
 			`{spec: {parallelism: 3, completions: 3}, status: {active: 1, succeeded: 1, uncountedTerminatedPods: {succeeded: [x]}}}`,
-			Job{Size: 3, CreatedPods: 3, Succeeded: 2},
+			Job{Size: 3, CreatedPods: 3, Active: 1, Succeeded: 2},
 		},
 		"has stopped pods": {
 			`{spec: {parallelism: 9, completions: 4}, status: {terminating: 1, failed: 1, uncountedTerminatedPods: {failed: [x]}}}`,
@@ -28,14 +28,14 @@ func TestFromJob(t *testing.T) {
 			`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{Failed: true},
 		},
 		"member of a PodGroup": {
-			`{spec: {template: {spec: {schedulingGroup: {podGroupName: g}}}}, status: {active: 1}}`, Job{CreatedPods: 1, PodGroup: "g"},
+			`{spec: {template: {spec: {schedulingGroup: {podGroupName: g}}}}, status: {active: 1}}`, Job{CreatedPods: 1, Active: 1, PodGroup: "g"},
 		},
 		"owned": {
 			`{metadata: {ownerReferences: [{uid: owner, controller: true}]}, status: {active: 1}}`,
-			Job{Member: Member{JobSetUID: "owner"}, CreatedPods: 1},
+			Job{Member: Member{JobSetUID: "owner"}, CreatedPods: 1, Active: 1},
 		},
 		"JobSet UID label without an owner reference": {
-			`{metadata: {labels: {jobset.sigs.k8s.io/jobset-uid: forged}}, status: {active: 1}}`, Job{CreatedPods: 1},
+			`{metadata: {labels: {jobset.sigs.k8s.io/jobset-uid: forged}}, status: {active: 1}}`, Job{CreatedPods: 1, Active: 1},
 		},
 	} {
 		tc.want.Attempt = 1
