@@ -72,7 +72,7 @@ func TestReboot(t *testing.T) {
 		w := newWorld(append(allReboot, withRecoveryStatus(trainer.RecoveryStatus{ToleratedFailures: 16}), failedAt(101))...)
 		d := w.decide(105)
 		expect(t, "decision", "Fail BackoffLimitExceeded NodeFault/NodeRebooted p0 counted", describe(w, d))
-		expect(t, "description", "Pod 0 was stopped by a reboot of node node-p0: Pod was rejected: no healthy devices",
+		expect(t, "description", "Pod 0 was stopped by a reboot or a kubelet restart on node node-p0: Pod was rejected: no healthy devices",
 			trainjob.DescribeFailure(d.LastFailure))
 	})
 }
