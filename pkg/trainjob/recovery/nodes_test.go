@@ -77,4 +77,8 @@ func TestExcludedNodes(t *testing.T) {
 	expect(t, "excluded nodes after a scheduling timeout", nil, trainjob.ExcludedNodes(afterTimeout))
 	expect(t, "avoided nodes after a scheduling timeout", []string{"node-p1", "node-p2"}, trainjob.AvoidedNodes(afterTimeout))
 	expect(t, "the next JobSet is a restart", true, afterTimeout.NextAttemptTime != nil)
+
+	w = newWorld(secondAttempt, withRecoveryStatus(trainer.RecoveryStatus{Nodes: faulty}),
+		pod("p1", unscheduled), pod("p0", exited(134, 305), ranSince(5)), recorded(305), failedAt(306))
+	expect(t, "excluded nodes after an earlier rendezvous timeout", nil, trainjob.ExcludedNodes(w.decide(307).Recovery))
 }
