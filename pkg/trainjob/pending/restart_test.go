@@ -22,6 +22,12 @@ func TestNodesLostInRestart(t *testing.T) {
 		"it has never fitted": {change: func(job *trainer.TrainJob) { job.Status.Attempts[0].ReadyTime = nil }, want: tooLarge},
 		"resumed since":       {change: func(job *trainer.TrainJob) { job.Status.ResumeTime = new(metav1.NewTime(builders.Time(20))) }, want: tooLarge},
 		"queued":              {change: func(job *trainer.TrainJob) { job.Labels = map[string]string{trainer.LabelKueueQueueName: "q"} }, want: tooLarge},
+		"excluded node": {
+			change: func(job *trainer.TrainJob) {
+				job.Status.Recovery = &trainer.RecoveryStatus{Nodes: []trainer.AvoidedNode{{Name: "n1", Excluded: true}}}
+			},
+			want: "has excluded nodes",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			failed := metav1.NewTime(builders.Time(10))
@@ -32,7 +38,8 @@ func TestNodesLostInRestart(t *testing.T) {
 			tc.change(job)
 
 			js := builders.JobSet(job)
-			pod := builders.Pod(js, "p", builders.MarkUnschedulable("0/2 nodes are available: 2 Insufficient nvidia.com/gpu."))
+			const message = "0/2 nodes are available: 1 Insufficient nvidia.com/gpu, 1 node(s) didn't match Pod's node affinity/selector."
+			pod := builders.Pod(js, "p", builders.MarkUnschedulable(message))
 			blocker, _ := Blocker(job, js, podinfo.Children{Pods: []*podinfo.Pod{podinfo.FromPod(pod)}}, builders.Time(60))
 			if blocker == nil || !strings.Contains(blocker.Message, tc.want) {
 				t.Errorf("Got blocker %+v, want a message that contains %q", blocker, tc.want)
