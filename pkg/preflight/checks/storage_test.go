@@ -56,3 +56,12 @@ func TestStorage(t *testing.T) {
 		expectResult(t, runCheck(t, "storage", config), report.Fatal, report.ScopeCluster, "StorageTimeout")
 	})
 }
+
+func TestRelativeMountPath(t *testing.T) {
+	t.Parallel()
+	config := newConfig(t, nil)
+	config.Mounts = []string{"." + t.TempDir()}
+	if got := runCheck(t, "storage", config); got.Status != report.StatusPass {
+		t.Errorf("got %s: %s, want a pass", got.Status, got.Message)
+	}
+}
