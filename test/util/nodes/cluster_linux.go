@@ -252,6 +252,7 @@ func (c *Cluster) StartNode(ctx context.Context, name string) error {
 	if c.nodes[name].ProcessState == nil {
 		return nil
 	}
+	_ = run("ip", "link", "delete", name) // The kernel may have removed the old interface already.
 	if err := c.launchNode(name); err != nil {
 		return err
 	}
