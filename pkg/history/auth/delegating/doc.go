@@ -7,6 +7,5 @@
 // (TokenReview). It is authorized with a SubjectAccessReview. Review results are cached for at most
 // one minute.
 //
-// This is the only package that imports k8s.io/apiserver. It is separate from package auth so that
-// the web UI and its tests do not depend on that module.
+// It is separate from package auth so that the web UI and its tests do not depend on k8s.io/apiserver.
 package delegating
