@@ -138,7 +138,7 @@ tool helm.sh/helm/v4/cmd/helm
 replace (
 	github.com/go-logr/logr => github.com/go-logr/logr v1.4.4
 	github.com/google/gnostic-models => github.com/google/gnostic-models v0.7.0
-	go.opentelemetry.io/proto/otlp => go.opentelemetry.io/proto/otlp v1.10.0
+	go.opentelemetry.io/proto/otlp => go.opentelemetry.io/proto/otlp v1.11.0
 	go.yaml.in/yaml/v3 => go.yaml.in/yaml/v3 v3.0.6
 	google.golang.org/protobuf => google.golang.org/protobuf v1.36.12
 )
