@@ -1,4 +1,5 @@
-# Allows progress reports from training pods in any namespace, in addition to the base NetworkPolicy.
+# Allows progress reports in addition to the base NetworkPolicy. The rule has no peers, because
+# no selector matches a training pod with hostNetwork. The server authenticates each report.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -16,5 +17,3 @@ spec:
   - ports:
     - port: 9444
       protocol: TCP
-    from:
-    - namespaceSelector: {}

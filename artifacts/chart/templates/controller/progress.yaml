@@ -29,7 +29,5 @@ spec:
   - ports:
     - port: {{ .Values.ports.progress }}
       protocol: TCP
-    from:
-    - namespaceSelector: {}
 {{- end }}
 {{- end }}
