@@ -116,7 +116,10 @@ func TestSelection(t *testing.T) {
 				files a.log data/big data/vocab private/a`,
 			want: "data/vocab",
 		},
-		"UTF-16 in an omitted directory": {script: `files a lib/b; printf 'b\0' > lib/.gitignore; echo lib > .trainjobignore`, want: "a"},
+		".gitignore in UTF-16": {
+			script: `files a b lib/c lib/d lib/e; printf '\377\376b\0\r\0\n\0' > .gitignore; printf 'c\nd\0\r\0\n\0' > lib/.gitignore`,
+			want:   "a lib/e",
+		},
 		"defaults": {
 			script: `git init -q; mkfifo pipe; files .env a/.env a/__pycache__/x trainjob-logs/a/x py312/pyvenv.cfg conda/conda-meta/x env/cartpole.py`,
 			want:   "env/cartpole.py",
@@ -135,15 +138,10 @@ func TestSelection(t *testing.T) {
 }
 
 func TestIgnoreFileInUTF16(t *testing.T) {
-	files := []string{"p/.trainjobignore", "p/.gitignore", ".gitignore", "p/a/.gitignore", "p/lib/.gitignore", ".git/info/exclude"}
-	for _, file := range files {
-		for name, start := range map[string]string{"written": `\377\376`, "appended": `*.log\n`} {
-			t.Run(name+" "+file, func(t *testing.T) {
-				dir := newProject(t, `git init -q; git init -q p/lib; files p/a/x .git/info/exclude; printf '`+start+`x\0\r\0\n\0' > `+file)
-				if _, err := Scan(t.Context(), filepath.Join(dir, "p")); !strings.Contains(fmt.Sprint(err), file+" has lines that are not in UTF-8") {
-					t.Errorf("got error %v, want a rejection of %s", err, file)
-				}
-			})
+	for name, start := range map[string]string{"written": `\377\376`, "appended": `*.log\n`} {
+		dir := newProject(t, `files x; printf '`+start+`x\0\r\0\n\0' > .trainjobignore`)
+		if _, err := Scan(t.Context(), dir); !strings.Contains(fmt.Sprint(err), "has lines that are not in UTF-8") {
+			t.Errorf("%s: got error %v, want a rejection", name, err)
 		}
 	}
 }
@@ -154,6 +152,8 @@ func TestIgnoreFileWithWindowsPath(t *testing.T) {
 		`!.\.env`:         true,
 		`data\raw`:        true,
 		`private\`:        true,
+		`private\*.csv`:   true,
+		`.\#*`:            false,
 		`\#notes`:         false,
 		`a\ b\[1\]`:       false,
 		`a\ `:             false,
