@@ -35,7 +35,7 @@ timedOut && /^\t\t(Test|Fuzz)[^ ]* \(/ { add($1) }
 
 /^FAIL\t/ {
   package = $2
-  sub(/^github.com\/trainjob\/controller\//, "", package)
+  sub("^github.com/trainjob/controller/", "", package)
   if (count == 0) {
     summary = summary "  " package ", outside of a test: see above\n" command("") "\n"
   }
