@@ -70,7 +70,7 @@ func TestFindings(t *testing.T) {
 			_, line, _ := strings.Cut(f.syncWithoutWebhook(job), findingsLogLine)
 			ct.ExpectContains(t, line, tc.want)
 			ct.Expect(t, "the line has the reason for the snapshot", false, strings.Contains(line, "SnapshotMissing"))
-			f.ExpectRequests(confirm, create)
+			f.ExpectRequests(getRuntime, create)
 			f.ExpectEvents("Warning ValidationWarning " + tc.want)
 		})
 	}
@@ -93,7 +93,7 @@ func TestFindings(t *testing.T) {
 
 	runWithFixture(t, "reports nothing if the webhook runs", func(_ *testing.T, f *fixture) {
 		f.Set(torch, builders.TrainJob("a", shortTTL))
-		f.expectSnapshotCreated(confirm, create)
+		f.expectSnapshotCreated(getRuntime, create)
 		f.ExpectEvents()
 	})
 

@@ -3,6 +3,7 @@ package controller
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -294,4 +295,34 @@ func TestStaleCacheChildRecreation(t *testing.T) {
 		}
 		return ""
 	})
+}
+
+// Each watch reconnects with its own backoff, so the edit of a runtime can arrive after a later change of another kind.
+func TestStaleCacheRuntimeEdit(t *testing.T) {
+	t.Parallel()
+	env, ns, proxy := setUpWithProxy(t)
+	createRunningTrainJob(t, ns, "earlier")
+	proxy.Hold("trainingruntimes")
+
+	setImage := func(image string) {
+		patch := fmt.Sprintf(`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image",
+			"value":%q}]`, image)
+		env.Kubectl(t, "-n", ns, "patch", "trainingruntime", harness.RuntimeName, "--type=json", "-p", patch)
+	}
+	expectSnapshotWithImage := func(job *trainer.TrainJob, image string) {
+		t.Helper()
+		if snapshot := env.WaitForSnapshot(t, job).Data[runtimesnapshot.DataKey]; !strings.Contains(snapshot, image) {
+			t.Errorf("want a snapshot with the image %s, got:\n%s", image, snapshot)
+		}
+	}
+
+	t.Log("A TrainJob is created after an edit")
+	setImage("torch:second")
+	job := env.Create(t, newTrainJob(ns, "a"))
+	expectSnapshotWithImage(job, "torch:second")
+
+	t.Log("Its snapshot is deleted after another edit")
+	setImage("torch:third")
+	harness.Must(t, env.Core.CoreV1().ConfigMaps(ns).Delete(t.Context(), runtimesnapshot.Name("a"), metav1.DeleteOptions{}))
+	expectSnapshotWithImage(job, "torch:third")
 }
