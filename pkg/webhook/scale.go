@@ -20,11 +20,14 @@ import (
 // that field the API server cannot serve the scale subresource.
 func defaultNumNodes(job *trainer.TrainJob, policy *trainer.MLPolicy) {
 	overrides := ptr.Deref(job.Spec.Trainer, trainer.Trainer{})
-	isElastic := policy != nil && policy.Torch != nil && policy.Torch.ElasticPolicy != nil
-	if isElastic && overrides.NumNodes == nil {
+	if isElastic(policy) && overrides.NumNodes == nil {
 		overrides.NumNodes = new(ptr.Deref(policy.NumNodes, 1))
 		job.Spec.Trainer = &overrides
 	}
+}
+
+func isElastic(policy *trainer.MLPolicy) bool {
+	return policy != nil && policy.Torch != nil && policy.Torch.ElasticPolicy != nil
 }
 
 // validateScale validates an update of the scale subresource by validating the equivalent TrainJob
