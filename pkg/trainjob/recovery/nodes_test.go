@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -48,6 +49,37 @@ func TestAvoidedNodes(t *testing.T) {
 
 	// Healthy nodes must not fill the list, and displace the excluded ones.
 	expect(t, "number of nodes in the status", 6, len(state.Nodes))
+}
+
+// A device plugin has stopped, and the status of its node does not show that yet.
+func TestDelayAfterRejection(t *testing.T) {
+	oneRejected := with(neverReady, pod("p1", rejected))
+	rejectedBefore := []trainer.AvoidedNode{{Name: "node-p1", Reason: "UnexpectedAdmissionError", Faulty: true}}
+
+	for name, tc := range map[string]struct {
+		opts     []option
+		delay    time.Duration
+		counted  bool
+		excluded []string
+	}{
+		"one node rejects its pod": {opts: oneRejected, delay: 15 * time.Second},
+		"the node rejects the next pod too": {
+			opts:     append(oneRejected, withRecoveryStatus(trainer.RecoveryStatus{BackoffStep: 1, Nodes: rejectedBefore})),
+			delay:    15 * time.Second,
+			excluded: []string{"node-p1"},
+		},
+		"all nodes reject their pods": {opts: append(oneRejected, pod("p0", rejected)), delay: 15 * time.Second, counted: true},
+		"the backoff is longer":       {opts: append(oneRejected, withRecoveryStatus(trainer.RecoveryStatus{BackoffStep: 2})), delay: 20 * time.Second},
+		"a reboot needs no delay":     {opts: with(pod("p1", rejectedLater))},
+		"nor does another fault":      {opts: with(pod("p1", failedWith(eccError, 100)))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newWorld(append(tc.opts, failedAt(101))...).decide(105)
+			expect(t, "delay", tc.delay, d.Recovery.NextAttemptTime.Sub(builders.Time(105)))
+			expect(t, "counted", tc.counted, d.Counted)
+			expect(t, "excluded nodes", tc.excluded, trainjob.ExcludedNodes(d.Recovery))
+		})
+	}
 }
 
 func TestExcludedNodes(t *testing.T) {

@@ -2,14 +2,12 @@ package recovery_test
 
 import (
 	"testing"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
-	"github.com/trainjob/controller/test/util/builders"
 )
 
 func hungOnUnhealthyDevice(pod *corev1.Pod) {
@@ -77,9 +75,4 @@ func TestReboot(t *testing.T) {
 		expect(t, "description", "Pod 0 was stopped by a reboot or a kubelet restart on node node-p0: Pod was rejected: no healthy devices",
 			trainjob.DescribeFailure(d.LastFailure))
 	})
-}
-
-func TestRestartWaitsForNodeStatusAfterRejection(t *testing.T) {
-	d := newWorld(neverReady, pod("p1", rejectedLater), failedAt(101)).decide(105)
-	expect(t, "delay", 15*time.Second, d.Recovery.NextAttemptTime.Sub(builders.Time(105)))
 }
