@@ -109,8 +109,29 @@ func TestExcludedNodes(t *testing.T) {
 	expect(t, "excluded nodes after a scheduling timeout", nil, trainjob.ExcludedNodes(afterTimeout))
 	expect(t, "avoided nodes after a scheduling timeout", []string{"node-p1", "node-p2"}, trainjob.AvoidedNodes(afterTimeout))
 	expect(t, "the next JobSet is a restart", true, afterTimeout.NextAttemptTime != nil)
+}
 
-	w = newWorld(secondAttempt, withRecoveryStatus(trainer.RecoveryStatus{Nodes: faulty}),
-		pod("p1", unscheduled), pod("p0", exited(134, 305), ranSince(5)), recorded(305), failedAt(306))
-	expect(t, "excluded nodes after an earlier rendezvous timeout", nil, trainjob.ExcludedNodes(w.decide(307).Recovery))
+// There is no spare node, and the pod that has a node gives up after five minutes, as with JAX.
+func TestExclusionEndsWithRendezvousTimeout(t *testing.T) {
+	excluded := withRecoveryStatus(trainer.RecoveryStatus{
+		Nodes: []trainer.AvoidedNode{{Name: "n1", Reason: "CheckFailed", Faulty: true, Excluded: true}},
+	})
+	givesUp := pod("p0", exited(134, 305), ranSince(5))
+	waits := pod("p1", unscheduled)
+
+	for name, tc := range map[string]struct {
+		opts       []option
+		isExcluded bool
+	}{
+		"the TrainJob has trained before": {opts: with(secondAttempt, excluded, waits, givesUp)},
+		"the TrainJob has never trained":  {opts: with(neverReady, excluded, waits, givesUp)},
+		"all pods have started":           {opts: with(secondAttempt, excluded, givesUp), isExcluded: true},
+		"the pod has an error of its own": {opts: with(secondAttempt, excluded, waits, pod("p0", raised(305, 305), ranSince(5))), isExcluded: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := newWorld(append(tc.opts, recorded(305), failedAt(306))...).decide(307).Recovery.Nodes[0]
+			// The node stays faulty, so that its next fault excludes it again.
+			expect(t, "node", trainer.AvoidedNode{Name: "n1", Reason: "CheckFailed", Faulty: true, Excluded: tc.isExcluded}, node)
+		})
+	}
 }
