@@ -12,21 +12,39 @@ import (
 )
 
 func TestNodesLostInRestart(t *testing.T) {
-	const lost, tooLarge = "lost its nodes in a restart", "smaller requests"
+	const (
+		noGPUs     = "0/2 nodes are available: 2 Insufficient nvidia.com/gpu."
+		noDevices  = "0/2 nodes are available: 2 cannot allocate all claims. still not schedulable"
+		noAffinity = "0/2 nodes are available: 1 Insufficient nvidia.com/gpu, 1 node(s) didn't match Pod's node affinity/selector."
+
+		lost     = "lost its nodes in a restart"
+		tooLarge = "smaller requests"
+	)
+	neverReady := func(job *trainer.TrainJob) { job.Status.Attempts[0].ReadyTime = nil }
+	resumed := func(job *trainer.TrainJob) { job.Status.ResumeTime = new(metav1.NewTime(builders.Time(20))) }
+	training := func(job *trainer.TrainJob) { job.Status.Training = &trainer.TrainingStatus{Attempt: 2} }
+	excludesNode := func(job *trainer.TrainJob) {
+		job.Status.Recovery = &trainer.RecoveryStatus{Nodes: []trainer.AvoidedNode{{Name: "n1", Excluded: true}}}
+	}
+	type changes = []builders.TrainJobOption
 
 	for name, tc := range map[string]struct {
-		change builders.TrainJobOption
-		want   string
+		changes changes
+		message string
+		want    string
 	}{
-		"without a queue":     {change: func(*trainer.TrainJob) {}, want: lost},
-		"it has never fitted": {change: func(job *trainer.TrainJob) { job.Status.Attempts[0].ReadyTime = nil }, want: tooLarge},
-		"resumed since":       {change: func(job *trainer.TrainJob) { job.Status.ResumeTime = new(metav1.NewTime(builders.Time(20))) }, want: tooLarge},
-		"queued":              {change: func(job *trainer.TrainJob) { job.Labels = map[string]string{trainer.LabelKueueQueueName: "q"} }, want: tooLarge},
-		"excluded node": {
-			change: func(job *trainer.TrainJob) {
-				job.Status.Recovery = &trainer.RecoveryStatus{Nodes: []trainer.AvoidedNode{{Name: "n1", Excluded: true}}}
-			},
-			want: "has excluded nodes",
+		"without a queue":                 {message: noGPUs, want: lost},
+		"another job has claimed devices": {message: noDevices, want: lost},
+		"it has never fitted":             {changes: changes{neverReady}, message: noGPUs, want: tooLarge},
+		"resumed since":                   {changes: changes{resumed}, message: noGPUs, want: tooLarge},
+		"queued":                          {changes: changes{builders.Queue("q")}, message: noGPUs, want: tooLarge},
+		"another node pool":               {message: noAffinity, want: lost},
+		"an excluded node":                {changes: changes{excludesNode}, message: noAffinity, want: "tries them again within ten minutes"},
+		"an excluded node that is gone":   {changes: changes{excludesNode}, message: noGPUs, want: lost},
+		"an excluded node while training": {
+			changes: changes{excludesNode, training},
+			message: noAffinity,
+			want:    "excluded nodes after faults (see status.recovery.nodes). Free up",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -35,11 +53,12 @@ func TestNodesLostInRestart(t *testing.T) {
 			job.Status.State = trainer.TrainJobPending
 			job.Status.LastFailure = &trainer.Failure{Attempt: 1, FailureTime: failed}
 			job.Status.Attempts = []trainer.AttemptRecord{{Attempt: 1, ReadyTime: &failed}}
-			tc.change(job)
+			for _, change := range tc.changes {
+				change(job)
+			}
 
 			js := builders.JobSet(job)
-			const message = "0/2 nodes are available: 1 Insufficient nvidia.com/gpu, 1 node(s) didn't match Pod's node affinity/selector."
-			pod := builders.Pod(js, "p", builders.MarkUnschedulable(message))
+			pod := builders.Pod(js, "p", builders.MarkUnschedulable(tc.message))
 			blocker, _ := Blocker(job, js, podinfo.Children{Pods: []*podinfo.Pod{podinfo.FromPod(pod)}}, builders.Time(60))
 			if blocker == nil || !strings.Contains(blocker.Message, tc.want) {
 				t.Errorf("Got blocker %+v, want a message that contains %q", blocker, tc.want)
