@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"slices"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -343,4 +344,60 @@ func TestFailedJobSetWaitsForOtherJobs(t *testing.T) {
 	w := newWorld(launcherFailed()...)
 	next := jobstatus.Next(w.job, jobstatus.Observed{JobSet: w.jobSet, Decision: w.decide(101)}, builders.Time(101))
 	expect(t, "state while the decision is deferred", trainer.TrainJobPending, next.State)
+}
+
+// A Job's status counts all of its pods as active, unless a case changes that.
+func TestWaitForJobStatus(t *testing.T) {
+	// A crash has failed the Job, which has deleted the first of its other pods.
+	failing := with(withoutRetries, parallelism(3), activePods("node", 3), pod("p2"),
+		pod("p0", lostPeer(100)), pod("p1", deleted(101), exited(143, 101), deletionConfirmed(101)))
+	reported := with(activePods("node", 0), jobFailing(110), removed("p1"))
+	failJobRule := editJob("node", func(job *batchv1.Job) { job.Status.Conditions[0].Reason = batchv1.JobReasonPodFailurePolicy })
+	unreachableLater := func(pod *corev1.Pod) {
+		unreachable(pod)
+		pod.Status.Conditions[0].LastTransitionTime = timeAt(150)
+	}
+
+	runCases(t, map[string]testCase{
+		"the Job is still deleting its pods": {now: 105, opts: failing, want: "None Error/PeerFailed p0"},
+		"the pod that it deletes last is on a dead node": {
+			now:  170,
+			opts: slices.Concat(failing, with(recorded(105), pod("p2", deleted(110), unreachableLater)), reported),
+			want: "Restart Disruption/NodeLost p2",
+		},
+		"it reports a FailJob rule": {
+			now:  111,
+			opts: slices.Concat(failing, with(recorded(105)), reported, with(failedAt(110), failJobRule)),
+			want: "Fail PodFailurePolicy Error/PeerFailed p0 counted",
+		},
+
+		"a lost pod does not prolong the wait": {
+			now:  170,
+			opts: slices.Concat(failing, with(pod("p2", deleted(110)), activePods("node", 0))),
+			want: "Restart SuspectedDisruption/PodLost p2",
+		},
+		"an eviction needs no wait": {
+			now: 105, opts: slices.Concat(failing, with(pod("p2", evicted(102), exited(143, 103)))), want: "Restart Disruption/Evicted p2",
+		},
+		"an elastic TrainJob does not wait": {
+			now:  105,
+			opts: with(elastic, pod("p0", exited(1, 100)), pod("p1", deleted(101), exited(143, 101))),
+			want: "Restart Error/Error p0 counted",
+		},
+		"the progress deadline ends the wait": {
+			now: 160, opts: slices.Concat(failing, with(progressDeadline, pendingSince(100))), want: "Restart Error/PeerFailed p0 counted",
+		},
+
+		// These Jobs are behind, but have deleted no pod.
+		"a sidecar hides a crash while the Job delays a retry": {
+			now:  190,
+			opts: with(pod("p0", exited(1, 95)), pod("p1", secondContainer, exited(1, 100))),
+			want: "Restart Error/Error p0 counted",
+		},
+		"a pod exits with code 0 under node pressure before an upload": {
+			now:  103,
+			opts: with(withUpload, pod("p1", exited(0, 100), nodePressure(102))),
+			want: "Restart Error/Evicted p1 counted",
+		},
+	})
 }
