@@ -102,7 +102,7 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	}
 
 	switch {
-	case isWaitingForJobSet(observed.Decision.Warning) && observed.Decision.Failing && failure != nil:
+	case isWaitingForReport(observed.Decision.Warning) && observed.Decision.Failing && failure != nil:
 		return textutil.JoinSentences(trainjob.DescribeFailure(failure), observed.Decision.Warning.Message)
 	case observed.Decision.Warning != nil:
 		return observed.Decision.Warning.Message

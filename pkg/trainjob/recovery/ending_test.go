@@ -359,7 +359,10 @@ func TestWaitForJobStatus(t *testing.T) {
 	}
 
 	runCases(t, map[string]testCase{
-		"the Job is still deleting its pods": {now: 105, opts: failing, want: "None Error/PeerFailed p0"},
+		"the Job is still deleting its pods": {now: 105, opts: failing, want: "None Error/PeerFailed p0", requeue: 56},
+		"the Job controller is down": {
+			now: 161, opts: failing, want: "None Error/PeerFailed p0", warning: "check kube-controller-manager",
+		},
 		"the pod that it deletes last is on a dead node": {
 			now:  170,
 			opts: slices.Concat(failing, with(recorded(105), pod("p2", deleted(110), unreachableLater)), reported),
