@@ -268,6 +268,16 @@ func (c *Cluster) SetFeatureGates(ctx context.Context, gates, runtimeConfig map[
 	return nil
 }
 
+// SetControllerManagerFlags replaces Options.ControllerManagerFlags, and restarts kube-controller-manager. It returns
+// when that is ready.
+func (c *Cluster) SetControllerManagerFlags(ctx context.Context, flags []string) error {
+	if err := c.StopComponent(ControllerManager); err != nil {
+		return err
+	}
+	c.opts.ControllerManagerFlags = flags
+	return c.StartComponent(ctx, ControllerManager)
+}
+
 // StopComponent kills a component, simulating a crash. While the JobSet controller is stopped, its webhooks
 // block the creation of JobSets and pods. See SetJobSetWebhooks.
 func (c *Cluster) StopComponent(name Component) error {
