@@ -332,6 +332,6 @@ func TestFullSecretQuota(t *testing.T) {
 		f.Delete(f.jobSet())
 		f.restart()
 		f.Fail(createSecret, ct.ErrQuota)
-		f.sync(getJob, createSecret, createJobSet, writeStatus)
+		f.sync(getJob, getSnapshot, createSecret, createJobSet, writeStatus)
 	})
 }

@@ -304,11 +304,6 @@ func TestStaleCacheRuntimeEdit(t *testing.T) {
 	createRunningTrainJob(t, ns, "earlier")
 	proxy.Hold("trainingruntimes")
 
-	setImage := func(image string) {
-		patch := fmt.Sprintf(`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image",
-			"value":%q}]`, image)
-		env.Kubectl(t, "-n", ns, "patch", "trainingruntime", harness.RuntimeName, "--type=json", "-p", patch)
-	}
 	expectSnapshotWithImage := func(job *trainer.TrainJob, image string) {
 		t.Helper()
 		if snapshot := env.WaitForSnapshot(t, job).Data[runtimesnapshot.DataKey]; !strings.Contains(snapshot, image) {
@@ -317,12 +312,40 @@ func TestStaleCacheRuntimeEdit(t *testing.T) {
 	}
 
 	t.Log("A TrainJob is created after an edit")
-	setImage("torch:second")
+	setRuntimeImage(t, ns, "torch:second")
 	job := env.Create(t, newTrainJob(ns, "a"))
 	expectSnapshotWithImage(job, "torch:second")
 
 	t.Log("Its snapshot is deleted after another edit")
-	setImage("torch:third")
+	setRuntimeImage(t, ns, "torch:third")
 	harness.Must(t, env.Core.CoreV1().ConfigMaps(ns).Delete(t.Context(), runtimesnapshot.Name("a"), metav1.DeleteOptions{}))
 	expectSnapshotWithImage(job, "torch:third")
+}
+
+// To apply a fix of the runtime, a user deletes the snapshot and then the JobSet.
+func TestStaleCacheDeletedSnapshot(t *testing.T) {
+	t.Parallel()
+	env, ns, proxy := setUpWithProxy(t)
+	job := createRunningTrainJob(t, ns, "a")
+	waitForControllerIdle(t, ns)
+	proxy.Hold("configmaps")
+
+	setRuntimeImage(t, ns, "torch:fixed")
+	harness.Must(t, env.Core.CoreV1().ConfigMaps(ns).Delete(t.Context(), runtimesnapshot.Name("a"), metav1.DeleteOptions{}))
+	since := env.AuditPosition(t)
+	deleteJobSet(t, ns, "a")
+	env.WaitForRequest(t, since, ns, "get", "configmaps", http.StatusNotFound)
+	proxy.Release("configmaps")
+
+	pod := env.WaitForJobSet(t, job, false).Spec.ReplicatedJobs[0].Template.Spec.Template
+	if image := pod.Spec.Containers[0].Image; image != "torch:fixed" {
+		t.Errorf("got a JobSet with the image %s, want torch:fixed", image)
+	}
+}
+
+func setRuntimeImage(t *testing.T, ns, image string) {
+	t.Helper()
+	const path = "/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image"
+	patch := fmt.Sprintf(`[{"op":"replace","path":%q,"value":%q}]`, path, image)
+	env.Kubectl(t, "-n", ns, "patch", "trainingruntime", harness.RuntimeName, "--type=json", "-p", patch)
 }
