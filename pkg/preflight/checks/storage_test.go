@@ -3,6 +3,7 @@ package checks
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -57,11 +58,21 @@ func TestStorage(t *testing.T) {
 	})
 }
 
-func TestRelativeMountPath(t *testing.T) {
-	t.Parallel()
-	config := newConfig(t, nil)
-	config.Mounts = []string{"." + t.TempDir()}
-	if got := runCheck(t, "storage", config); got.Status != report.StatusPass {
-		t.Errorf("got %s: %s, want a pass", got.Status, got.Message)
-	}
+func TestRelativePaths(t *testing.T) {
+	volume, workingDir := t.TempDir(), t.TempDir()
+	t.Chdir(workingDir)
+
+	t.Run("a mount is relative to the root", func(t *testing.T) {
+		config := newConfig(t, nil)
+		config.Mounts = []string{strings.TrimPrefix(volume, "/")}
+		expectResult(t, runCheck(t, "storage", config), report.Pass, "", "Passed")
+	})
+	t.Run("a storage path is relative to the working directory, and overrides the mount there", func(t *testing.T) {
+		config := newConfig(t, nil)
+		config.Mounts = []string{workingDir + "/cache"}
+		config.StoragePaths = []string{"cache:optional"}
+		got := runCheck(t, "storage", config)
+		expectResult(t, got, report.Warning, report.ScopeJob, "StorageMissing")
+		expectMessage(t, got, workingDir+"/cache")
+	})
 }
