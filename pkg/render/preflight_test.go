@@ -181,6 +181,38 @@ func TestPreflightDNSFallback(t *testing.T) {
 	}
 }
 
+func TestPreflightMountPathSpellings(t *testing.T) {
+	volume := corev1.Volume{Name: "own", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}
+	pod := renderPreflight(t, withPodSpecPatch(trainer.PodSpecPatch{
+		Volumes: []corev1.Volume{volume},
+		InitContainers: []trainer.ContainerPatch{{
+			Name:         "preflight",
+			Env:          []corev1.EnvVar{{Name: "PREFLIGHT_DNS_FALLBACK_ADDR", Value: "rank0"}},
+			VolumeMounts: []corev1.VolumeMount{{Name: "own", MountPath: "/data"}},
+		}},
+		Containers: []trainer.ContainerPatch{{
+			Name: "node",
+			VolumeMounts: []corev1.VolumeMount{
+				{Name: "own", MountPath: "data"}, {Name: "own", MountPath: "etc/hosts"}, {Name: "own", MountPath: "/preflight/"},
+			},
+		}},
+	}))
+	check, node := pod.InitContainers[1], pod.Containers[0]
+	hasMount := func(c corev1.Container, path string) bool {
+		return slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == path })
+	}
+
+	if hasMount(node, "/etc/hosts") {
+		t.Error("the DNS fallback hides the training container's own hosts file")
+	}
+	if hasMount(check, "data") || !hasMount(check, "/data") {
+		t.Errorf("got mounts %v, want the preflight container's own /data to replace that of training", check.VolumeMounts)
+	}
+	if hasMount(check, "/preflight/") || !hasMount(check, "/preflight") {
+		t.Errorf("got mounts %v, want only the binary's volume at /preflight", check.VolumeMounts)
+	}
+}
+
 func TestPreflightClaimedGPUs(t *testing.T) {
 	job := trainJob(withTrainer(trainer.Trainer{
 		ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "gpus", ResourceClaimTemplateName: "eight"}},
@@ -189,5 +221,15 @@ func TestPreflightClaimedGPUs(t *testing.T) {
 	pod := trainerPod(t, mustRender(t, job, loadRuntime(t, job, defaultPreflightRuntime)))
 	if got := envValues(pod.InitContainers[1])["PREFLIGHT_CLAIMED_GPUS"]; got != "8" {
 		t.Errorf("PREFLIGHT_CLAIMED_GPUS = %q, want 8", got)
+	}
+
+	// A user can correct the count if it includes a network device.
+	withPodSpecPatch(trainer.PodSpecPatch{InitContainers: []trainer.ContainerPatch{{
+		Name: "preflight",
+		Env:  []corev1.EnvVar{{Name: "PREFLIGHT_CLAIMED_GPUS", Value: "0"}},
+	}}})(&job.Spec)
+	pod = trainerPod(t, mustRender(t, job, loadRuntime(t, job, defaultPreflightRuntime)))
+	if got := envValues(pod.InitContainers[1])["PREFLIGHT_CLAIMED_GPUS"]; got != "0" {
+		t.Errorf("PREFLIGHT_CLAIMED_GPUS = %q, want the patch's value of 0", got)
 	}
 }
