@@ -76,9 +76,10 @@ type jobRun struct {
 	failing bool
 	// failedByPolicyAt is when the current Job failed through its FailJob rule, or zero.
 	failedByPolicyAt time.Time
-	// succeededAt is when the Job met its success criteria, or zero. complete is true once its pods have also terminated.
+	// succeededAt is when the Job met its success criteria, or zero.
 	succeededAt time.Time
-	complete    bool
+	// complete is true once its pods have also terminated, unless the Job was deleted first.
+	complete bool
 	// interruptions holds the disruptions of needed pods that the Job has counted as succeeded.
 	interruptions []*podFault
 	// disruptedPodSucceeded is true if the Job has counted any disrupted pod as succeeded, even one that is not needed.
@@ -231,7 +232,8 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	}
 
 	run.failing = hasCondition(job, batchv1.JobFailureTarget)
-	run.complete = hasCondition(job, batchv1.JobComplete)
+	isDeleted := getLiveUID(c.server.objects[key{resource: jobs, name: job.Name}]) != job.UID
+	run.complete = hasCondition(job, batchv1.JobComplete) && !isDeleted
 	if getFailureReason(job) != batchv1.JobReasonPodFailurePolicy {
 		run.failedByPolicyAt = time.Time{}
 	} else if run.failedByPolicyAt.IsZero() {

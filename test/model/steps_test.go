@@ -389,6 +389,46 @@ func TestStepFinishesInFailedAttempt(t *testing.T) {
 	}
 }
 
+// A failed JobSet deletes every Job that is not Complete, even if its pods have succeeded.
+func TestServerFailsAsUploadFinishes(t *testing.T) {
+	settings := settings{restartedBy: actorController, pipeline: pipeline{hasServer: true, hasUpload: true}}
+
+	t.Run("the upload is kept if its Job completes first", func(t *testing.T) {
+		runScript(t, settings, completed, func(s *script) {
+			s.startTrainJob(1)
+			upload := s.advanceTo(uploadJob)
+			s.inject(s.podOf(serverJob), podEvicted)
+			s.exit(upload, 0)
+			s.advanceTo("")
+		})
+	})
+
+	t.Run("it is repeated if JobSet deletes its Job first", func(t *testing.T) {
+		want := completed
+		want.restarts = 1
+
+		runScript(t, settings, want, func(s *script) {
+			s.startTrainJob(1)
+			upload := s.advanceTo(uploadJob)
+			server := s.podOf(serverJob)
+			s.settle()
+			s.crashController()
+
+			// The two Jobs take turns, with two status updates each. The upload's Complete is the last.
+			s.slowJobStatus.Store(true)
+			server.injectFault(s.ctx, gpuFailed, server.newReporter())
+			upload.exit(s.ctx, 0)
+			time.Sleep(5 * slowJobStatusDelay)
+			s.slowJobStatus.Store(false)
+
+			s.startController()
+			s.advanceTo("")
+			s.wantRuns(trainerJob, 1)
+			s.wantRuns(uploadJob, 2)
+		})
+	})
+}
+
 // The pod is gone before the controller sees that its Job has given up.
 func TestEvictionUsesLastRetry(t *testing.T) {
 	want := completed
