@@ -429,6 +429,38 @@ func TestServerFailsAsUploadFinishes(t *testing.T) {
 	})
 }
 
+// The download was retried, but its first pod exited with code 0, which fails the attempt. The
+// controller sees that exit before it has recorded training. See limitLateStep.
+func TestInterruptedDownloadIsSeenAfterTraining(t *testing.T) {
+	settings := settings{
+		restartedBy:    actorController,
+		handlesSIGTERM: true,
+		pipeline:       pipeline{initializers: 1, hasUpload: true, stepRetries: 1},
+	}
+	want := completed
+	want.restarts = 1
+
+	runScript(t, settings, want, func(s *script) {
+		resumePods := s.stallWatch(pods)
+		s.startTrainJob(1)
+		stopped := s.podOf(datasetJob)
+		s.inject(stopped, podEvicted)
+		s.exit(stopped, 0)
+		s.advanceTo(trainerJob)
+		s.settle()
+
+		resumeJobs := s.stallWatch(jobs)
+		s.advanceTo(uploadJob)
+		resumePods()
+		s.settle()
+		resumeJobs()
+
+		s.advanceTo("")
+		s.wantRuns(datasetJob, 1)
+		s.wantRuns(trainerJob, 2)
+	})
+}
+
 // The pod is gone before the controller sees that its Job has given up.
 func TestEvictionUsesLastRetry(t *testing.T) {
 	want := completed
