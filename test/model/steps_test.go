@@ -461,6 +461,23 @@ func TestInterruptedDownloadIsSeenAfterTraining(t *testing.T) {
 	})
 }
 
+// Without a backoffLimit, status.lastFailure keeps the evicted rank, although its replacement has
+// finished training.
+func TestUploadIsBlockedAfterInterruptedRankWasReplaced(t *testing.T) {
+	settings := settings{handlesSIGTERM: true, podRetries: 1, pipeline: pipeline{hasUpload: true}}
+	want := result{state: trainer.TrainJobRunning, reason: corev1.PodReasonUnschedulable}
+
+	runScript(t, settings, want, func(s *script) {
+		s.startTrainJob(1)
+		stopped := s.pod(0)
+		s.inject(stopped, podEvicted)
+		s.exit(stopped, 0)
+
+		s.lacksNode.Store(true)
+		s.exit(s.pod(0), 0)
+	})
+}
+
 // The pod is gone before the controller sees that its Job has given up.
 func TestEvictionUsesLastRetry(t *testing.T) {
 	want := completed
