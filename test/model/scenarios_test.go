@@ -646,8 +646,7 @@ func TestJobReportsFailureLate(t *testing.T) {
 			s.stopDeletedPods()
 			s.slowJobStatus.Store(false)
 
-			time.Sleep(2 * slowJobStatusDelay)
-			s.settle()
+			s.awaitNextAttempt(crashed)
 			s.wantCause(crashed.pod)
 		})
 	})
