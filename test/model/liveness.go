@@ -309,9 +309,13 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	}
 }
 
-// hasLostProofOfRetry reports whether a step has had a disruption, and a pod that succeeded in it has been removed.
+// hasLostProofOfRetry reports whether a step, or training that has finished, has had a disruption,
+// and a pod that succeeded in it has been removed.
 func hasLostProofOfRetry(run *jobRun) bool {
-	return run.name != trainerJob && run.podWasRemoved && slices.ContainsFunc(run.faults(), (*podFault).isDisruption)
+	if run.name == trainerJob && run.succeededAt.IsZero() {
+		return false
+	}
+	return run.podWasRemoved && slices.ContainsFunc(run.faults(), (*podFault).isDisruption)
 }
 
 // checkBlockedStep checks a TrainJob whose attempt continues, although a lost pod keeps one of its steps from completing.
