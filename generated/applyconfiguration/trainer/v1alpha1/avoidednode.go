@@ -13,7 +13,8 @@ type AvoidedNodeApplyConfiguration struct {
 	Name *string `json:"name,omitempty"`
 	// reason is the CamelCase reason of the node's latest fault or, if it had none, of the latest failure on it.
 	Reason *string `json:"reason,omitempty"`
-	// faulty is true if the node has had a fault other than a reboot. Another such fault excludes the node.
+	// faulty is true if the node has had a fault other than a reboot or a kubelet restart.
+	// Another such fault excludes the node.
 	Faulty *bool `json:"faulty,omitempty"`
 	// excluded is true if the TrainJob's pods cannot use the node.
 	Excluded *bool `json:"excluded,omitempty"`
