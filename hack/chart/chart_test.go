@@ -162,6 +162,24 @@ func getField(t *testing.T, all objects, key, expression string) string {
 	return out.String()
 }
 
+// A training pod with hostNetwork has its node's address, which no pod or namespace selector matches. Only a rule
+// without peers admits its reports. See https://kubernetes.io/docs/concepts/services-networking/network-policies/.
+func TestProgressPolicyAdmitsHostNetwork(t *testing.T) {
+	const key = "NetworkPolicy trainjob-system/trainjob-controller-progress"
+	for name, all := range map[string]objects{
+		"kustomize": buildKustomization(t, "resources: [../deploy]\ncomponents: [../deploy/components/progress]"),
+		"Helm":      template{values: componentValues["progress"]}.objects(t),
+	} {
+		t.Run(name, func(t *testing.T) {
+			port := getField(t, all, "Service trainjob-system/trainjob-controller-progress", "{..targetPort}")
+			want := `[{"ports":[{"port":` + port + `,"protocol":"TCP"}]}]`
+			if got := getField(t, all, key, "{.spec.ingress}"); got != want {
+				t.Errorf("got ingress rules %s, want %s", got, want)
+			}
+		})
+	}
+}
+
 func TestWorkloadValues(t *testing.T) {
 	digest := "sha256:" + strings.Repeat("a", 64)
 	values := fmt.Sprintf(`
