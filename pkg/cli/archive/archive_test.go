@@ -120,6 +120,14 @@ func TestSelection(t *testing.T) {
 			script: `files a b lib/c lib/d lib/e; printf '\377\376b\0\r\0\n\0' > .gitignore; printf 'c\nd\0\r\0\n\0' > lib/.gitignore`,
 			want:   "a lib/e",
 		},
+		"a line in UTF-16 in a parent, a nested clone and the local excludes": {
+			script: `append() { printf '%s\r\n' "$1" | iconv -f UTF-8 -t UTF-16LE >> "$2"; }
+				git init -q; git init -q p/lib; files p/train.py p/a.log p/a.tmp p/local p/lib/model.py p/lib/a.o .git/info/exclude
+				echo '*.tmp' > .gitignore; append '*.log' .gitignore; append local .git/info/exclude
+				append données p/lib/.gitignore; echo '*.o' >> p/lib/.gitignore`,
+			dir:  "p",
+			want: "lib/model.py train.py",
+		},
 		"defaults": {
 			script: `git init -q; mkfifo pipe; files .env a/.env a/__pycache__/x trainjob-logs/a/x py312/pyvenv.cfg conda/conda-meta/x env/cartpole.py`,
 			want:   "env/cartpole.py",
