@@ -31,7 +31,8 @@ type Demo struct {
 	// Env has the clients of an administrator.
 	Env *harness.Env
 
-	path  string
+	path string
+	// start is the creation time of the TrainJob that Follow read last. Its deadline counts from then too.
 	start time.Time
 	// reason is the last status reason that was printed.
 	reason string
@@ -60,13 +61,13 @@ func New(ctx context.Context, env *harness.Env) (*Demo, error) {
 	}
 	path := strings.Join([]string{BinDir(), filepath.Dir(kubectl), os.Getenv("PATH")}, string(os.PathListSeparator))
 
-	return &Demo{Env: env, path: path, start: time.Now()}, nil
+	return &Demo{Env: env, path: path}, nil
 }
 
 // Heading prints the title of a step.
 func Heading(format string, args ...any) { fmt.Printf("\n== "+format+"\n", args...) }
 
-// Printf prints a line with the time since the demo started.
+// Printf prints a line with the time since the current TrainJob was created.
 func (d *Demo) Printf(format string, args ...any) {
 	fmt.Printf("%4.0fs  %s\n", time.Since(d.start).Seconds(), fmt.Sprintf(format, args...))
 }
@@ -98,6 +99,7 @@ func (d *Demo) Follow(ctx context.Context, name string, done func(*trainer.Train
 			return false, err
 		}
 
+		d.start = job.CreationTimestamp.Time
 		isDone := done(&job.Status)
 		if isDone || job.Status.Reason != d.reason {
 			d.reason = job.Status.Reason
