@@ -200,7 +200,8 @@ func TestListSortAndRefresh(t *testing.T) {
 	runActions(t, ctx, chromedp.WaitVisible(chromedp.CSS(`input[value="llama-tune-4-uid"]`)))
 	expectTexts(t, ctx, names, "llama-tune-4", "llama-tune-3", "llama-tune-2", "llama-tune-1")
 	expectTexts(t, ctx, "tr:has(:checked) a", "llama-tune-2")
-	expectTexts(t, ctx, "#counts a", "4 All", "1 Pending", "0 Suspended", "1 Running", "0 Stalled", "1 Complete", "1 Failed", "0 Deleted")
+	expectTexts(t, ctx, "#counts a", "4 All", "1 Pending", "0 Suspended", "1 Running", "0 Stalled", "1 Complete", "1 Failed",
+		"0 Deleted before finishing")
 }
 
 // focusedElementScript is a JavaScript expression for the name of the focused element.
