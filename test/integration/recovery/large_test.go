@@ -9,6 +9,8 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -102,12 +104,45 @@ func TestDefaultRateLimits(t *testing.T) {
 	})
 }
 
-// startLargeTrainJob returns once a TrainJob with manyPods is Running, and returns its pods.
+// startLargeTrainJob starts a TrainJob with manyPods, and returns its pods once it is Running and the Job controller is busy.
 func startLargeTrainJob(t *testing.T, runtime *trainer.ClusterTrainingRuntime, backoffLimit int32) (fixture, []*corev1.Pod) {
 	t.Helper()
 	f := newFixture(t, runtime, withBackoffLimit(backoffLimit), func(job *trainer.TrainJob) { job.Spec.Trainer.NumNodes = new(int32(manyPods)) })
 	f.waitFor("Running", func(s *trainer.TrainJobStatus) bool { return s.State == trainer.TrainJobRunning })
-	return f, f.waitForPods(manyPods)
+	pods := f.waitForPods(manyPods)
+	occupyJobController(t)
+	return f, pods
+}
+
+// occupyJobController suspends a neighboring Job, which takes all of the Job controller's requests for the next 15 seconds.
+// Otherwise, a slow machine would still be reporting the pods' exits when their Job has failed, which hides the race.
+func occupyJobController(t *testing.T) {
+	t.Helper()
+	const size = 300
+	namespace := env.Namespace(t)
+	jobs := env.Core.BatchV1().Jobs(namespace)
+	pod := corev1.PodSpec{
+		Containers:      []corev1.Container{{Name: "main", Image: "neighbor:test"}},
+		RestartPolicy:   corev1.RestartPolicyNever,
+		SchedulingGates: []corev1.PodSchedulingGate{{Name: "trainjob.test/never"}},
+	}
+	job, err := jobs.Create(t.Context(), &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Name: "neighbor"},
+		Spec:       batchv1.JobSpec{Parallelism: new(int32(size)), Template: corev1.PodTemplateSpec{Spec: pod}},
+	}, metav1.CreateOptions{})
+	harness.Must(t, err)
+
+	f := fixture{t: t, namespace: namespace}
+	f.waitUntil("the neighbor's pods", func() bool {
+		cached, err := jobLister.Jobs(namespace).Get(job.Name)
+		return err == nil && cached.Status.Active == size
+	})
+	_, err = jobs.Patch(t.Context(), job.Name, types.MergePatchType, []byte(harness.SuspendPatch), metav1.PatchOptions{})
+	harness.Must(t, err)
+	f.waitUntil("the neighbor to release a pod", func() bool {
+		pods, _ := history.list(namespace)
+		return slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return len(pod.Finalizers) == 0 })
+	})
 }
 
 // crashWithPeers ends the first pod as specified. The others lose their connection within four seconds.
