@@ -120,6 +120,10 @@ func TestSelection(t *testing.T) {
 			script: `files a b lib/c lib/d lib/e; printf '\377\376b\0\r\0\n\0' > .gitignore; printf 'c\nd\0\r\0\n\0' > lib/.gitignore`,
 			want:   "a lib/e",
 		},
+		"byte order marks in .gitignore": {
+			script: `files a b c; printf '\376\377\0b\0\n\377\376c\0\n\0' > .gitignore`,
+			want:   "a",
+		},
 		"a line in UTF-16 in a parent, a nested clone and the local excludes": {
 			script: `append() { printf '%s\r\n' "$1" | iconv -f UTF-8 -t UTF-16LE >> "$2"; }
 				git init -q; git init -q p/lib; files p/train.py p/a.log p/a.tmp p/local p/lib/model.py p/lib/a.o .git/info/exclude
