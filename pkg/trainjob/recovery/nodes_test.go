@@ -118,15 +118,20 @@ func TestExclusionEndsWithRendezvousTimeout(t *testing.T) {
 	})
 	givesUp := pod("p0", exited(134, 305), ranSince(5))
 	waits := pod("p1", unscheduled)
+	startsOn := func(node string) option {
+		return pod("p1", unscheduled, func(pod *corev1.Pod) { pod.Spec.NodeName = node })
+	}
 
 	for name, tc := range map[string]struct {
 		opts       []option
 		isExcluded bool
 	}{
-		"the TrainJob has trained before": {opts: with(secondAttempt, excluded, waits, givesUp)},
-		"the TrainJob has never trained":  {opts: with(neverReady, excluded, waits, givesUp)},
-		"all pods have started":           {opts: with(secondAttempt, excluded, givesUp), isExcluded: true},
-		"the pod has an error of its own": {opts: with(secondAttempt, excluded, waits, pod("p0", raised(305, 305), ranSince(5))), isExcluded: true},
+		"the TrainJob has trained before":   {opts: with(secondAttempt, excluded, waits, givesUp)},
+		"the TrainJob has never trained":    {opts: with(neverReady, excluded, waits, givesUp)},
+		"the pod gets the node of its peer": {opts: with(secondAttempt, excluded, givesUp, startsOn("node-p0"))},
+		"the pod is slow on a spare node":   {opts: with(secondAttempt, excluded, startsOn("spare"), givesUp), isExcluded: true},
+		"all pods have started":             {opts: with(secondAttempt, excluded, givesUp), isExcluded: true},
+		"the pod has an error of its own":   {opts: with(secondAttempt, excluded, waits, pod("p0", raised(305, 305), ranSince(5))), isExcluded: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := newWorld(append(tc.opts, recorded(305), failedAt(306))...).decide(307).Recovery.Nodes[0]
