@@ -54,6 +54,21 @@ func TestLostPod(t *testing.T) {
 	})
 }
 
+func TestStatusWhileJobIsBehind(t *testing.T) {
+	w := newWorld(withoutRetries, status(func(s *trainer.TrainJobStatus) { s.Lifecycle.BackoffLimit = new(int32(0)) }),
+		pod("p0", exited(3, 100)), pod("p1", deleted(101), exited(143, 101), deletionConfirmed(101)))
+
+	w.sync(161, nil)
+	expect(t, "reason", trainer.ReasonWaitingForJob, w.job.Status.Reason)
+	expect(t, "message", `Exit code 3 (pod 0, node node-p0). Job "a-node-0" has not reported its deleted pods for over a minute. `+
+		"Ask your administrator to check kube-controller-manager.", w.job.Status.Message)
+
+	failedAt(170)(w)
+	w.sync(170, nil)
+	expect(t, "state once the Job has reported", trainer.TrainJobFailed, w.job.Status.State)
+	expect(t, "blocker once the Job has reported", nil, w.job.Status.BlockedBy)
+}
+
 func TestSuccessIsFinal(t *testing.T) {
 	deadline := &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded}
 	trained := pod("p0", exited(0, 100))
