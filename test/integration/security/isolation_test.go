@@ -296,7 +296,7 @@ func checkOnlyAllowedCalls(t *testing.T, since cluster.AuditPosition, own, other
 	t.Helper()
 	allowed := []string{
 		"create configmaps", "create secrets", "create jobsets", "create events", "patch events", "patch trainjobs/status",
-		"get configmaps", "get jobsets", "get trainjobs", "get slurmruntimes",
+		"get configmaps", "get jobsets", "get trainjobs", "get trainingruntimes", "get slurmruntimes",
 	}
 	callsIn := func(namespace string) map[string]int {
 		return harness.CountRequests(env.Audit(t, since, cluster.AuditFilter{User: harness.ControllerUser, Namespace: namespace}))
