@@ -197,7 +197,8 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	isUnusable := conflicts(claimKey(job.Name)) || getLiveUID(claim) == ""
 	if claim != nil && isUnusable && js == nil {
 		blockers = append(blockers, trainer.ReasonVolumeClaimConflict)
-		c.retrying.Insert(job.Name, claim.GetName(), "") // Claims are not watched, and each retry can list the Jobs and pods.
+		// Claims are not watched, and each retry can read the snapshot, and list the Jobs and pods.
+		c.retrying.Insert(job.Name, claim.GetName(), snapshotKey(job.Name).name, "")
 	}
 
 	started := js != nil && !*js.Spec.Suspend
@@ -221,8 +222,8 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		c.addViolationf("TrainJob %s has no running JobSet and is %s/%s, want Pending with one of %v",
 			job.Name, status.State, status.Reason, blockers)
 	case supportingObjectConflicts:
-		// Their creation is retried with backoff, and each retry first reads the claim.
-		c.retrying.Insert(job.Name, caBundleKey(job.Name).name, claimKey(job.Name).name)
+		// Their creation is retried with backoff, and each retry first reads the snapshot and the claim.
+		c.retrying.Insert(job.Name, snapshotKey(job.Name).name, caBundleKey(job.Name).name, claimKey(job.Name).name)
 	}
 }
 
