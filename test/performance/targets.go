@@ -14,7 +14,7 @@ type target struct {
 }
 
 var targets = []target{
-	// A snapshot, a JobSet, five statuses and two Events. The bound tolerates occasional conflicts, but not another request.
+	// A read of the runtime, a snapshot, a JobSet, two Events and three to four statuses. The bound tolerates occasional conflicts.
 	{scenario: "life", metric: lifeRequests, bound: 9.9},
 	// The state follows the pods, and does not wait for JobSet.
 	{scenario: "life", metric: runningDelayShare, bound: 20},
