@@ -106,8 +106,12 @@ func TestPluginRunGracePeriod(t *testing.T) {
 	dir := t.TempDir()
 	plugin.WriteFile(t, dir, "train.py", "")
 
-	administrator(namespace).Start(t, "run", "--dir", dir, "--name=a", "--runtime", harness.RuntimeName, "--queue", harness.KueueQueue,
-		"--grace-period=5m", "train.py").WaitFor("Running\n")
+	run := administrator(namespace).Start(t, "run", "--dir", dir, "--name=a", "--runtime", harness.RuntimeName, "--queue", harness.KueueQueue,
+		"--grace-period=5m", "train.py")
+	run.WaitFor("Running\n")
+	if output := run.Output(); strings.Contains(output, "without waiting in its queue") {
+		t.Errorf("got output %q, want no warning about Kueue", output)
+	}
 
 	pod := env.WaitForPods(t, namespace, "a", 2)[0].Spec
 	timeout := corev1.EnvVar{Name: "TORCH_ELASTIC_SHUTDOWN_TIMEOUT", Value: "300"}
