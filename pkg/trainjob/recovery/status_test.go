@@ -69,6 +69,19 @@ func TestStatusWhileJobIsBehind(t *testing.T) {
 	expect(t, "blocker once the Job has reported", nil, w.job.Status.BlockedBy)
 }
 
+func TestOlderDeletionDoesNotMakeJobLate(t *testing.T) {
+	resumed := editJob("node", func(job *batchv1.Job) { job.Status.StartTime = new(timeAt(20)) })
+	w := newWorld(withoutRetries, resumed,
+		pod("b1", deleted(10)), pod("p0", createdAt(20), exited(3, 200)), pod("p1", createdAt(20)))
+
+	w.sync(201, nil)
+	expect(t, "blocker just after the crash", nil, w.job.Status.BlockedBy)
+	expect(t, "requeue delay", 59*time.Second, w.decide(201).RequeueAfter)
+
+	w.sync(260, nil)
+	expect(t, "reason a minute after the crash", trainer.ReasonWaitingForJob, w.job.Status.Reason)
+}
+
 func TestSuccessIsFinal(t *testing.T) {
 	deadline := &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded}
 	trained := pod("p0", exited(0, 100))
