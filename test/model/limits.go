@@ -8,6 +8,7 @@ const (
 	limitLateStep            = "limit: A step finishes in an attempt that has already failed"
 	limitDeletedJobSet       = "limit: A deleted JobSet runs again"
 	limitShortSuspension     = "limit: A short suspension ends in a restart"
+	limitReadyAfterResume    = "limit: A wait for a node is counted after a resume"
 	limitOutdatedCause       = "limit: The status shows an outdated cause"
 	limitDeletionWaits       = "limit: A foreground deletion waits for a lost pod"
 	limitJobSetWaits         = "limit: JobSet waits for a lost pod"
