@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/retry"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
@@ -29,6 +30,7 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/podstatus"
 )
 
 const (
@@ -218,6 +220,27 @@ func (f troubledFixture) hold(pod corev1.Pod, value string) {
 func (f troubledFixture) evict(pod corev1.Pod) {
 	f.t.Helper()
 	f.must(f.Core.CoreV1().Pods(f.namespace).EvictV1(f.t.Context(), &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}}))
+}
+
+// evictWithExitCodeZero evicts a pod whose program saves a checkpoint and exits at once.
+func (f troubledFixture) evictWithExitCodeZero(pod corev1.Pod) {
+	f.t.Helper()
+	f.hold(pod, cluster.HoldTerminating)
+	f.evict(pod)
+
+	pods := f.Core.CoreV1().Pods(f.namespace)
+	f.must(retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		current, err := pods.Get(f.t.Context(), pod.Name, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		podstatus.Exit(current, trainer.ContainerNode, corev1.ContainerStateTerminated{}, metav1.Now())
+		podstatus.Finish(current, metav1.Now())
+		_, err = pods.UpdateStatus(f.t.Context(), current, metav1.UpdateOptions{})
+
+		return err
+	}))
+	f.must(pods.Delete(f.t.Context(), pod.Name, *metav1.NewDeleteOptions(0)))
 }
 
 // lose evicts a pod whose node never confirms that it has stopped.
@@ -475,9 +498,17 @@ func (f troubledFixture) whileFrozen(component cluster.Component, do func()) {
 	do()
 }
 
+// apiServerAndClients lists those components in the order in which they start. In a real cluster, the clients lose
+// their Leases during an outage of the API server, and so restart with it.
+var apiServerAndClients = []cluster.Component{cluster.APIServer, cluster.ControllerManager, cluster.Scheduler, cluster.JobSet, cluster.Kwok}
+
 func (f troubledFixture) whileControlPlaneIsDown(do func()) {
 	f.t.Helper()
-	components := []cluster.Component{cluster.Etcd, cluster.APIServer, cluster.ControllerManager, cluster.Scheduler, cluster.JobSet, cluster.Kwok}
+	f.whileDown(append([]cluster.Component{cluster.Etcd}, apiServerAndClients...), do)
+}
+
+func (f troubledFixture) whileDown(components []cluster.Component, do func()) {
+	f.t.Helper()
 	for _, component := range slices.Backward(components) {
 		f.must(f.Cluster.StopComponent(component))
 	}
