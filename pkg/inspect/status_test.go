@@ -188,3 +188,16 @@ func TestUnhandledTrainJob(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorsOfNodesKeepTheirCause(t *testing.T) {
+	message := "failed: " + strings.Repeat("details\n", 1000) + `Get "https://example.com/layer?verify=HIDDEN": i/o timeout`
+
+	for name, got := range map[string]string{
+		"Event":       SummarizeEvents([]corev1.Event{{Message: message}})[0].Message,
+		"start error": summarizeTermination(&corev1.ContainerStateTerminated{Reason: trainer.FailureStartError, Message: message}),
+	} {
+		if !strings.HasSuffix(got, `/layer": i/o timeout`) || len(got) > maxEventBytes {
+			t.Errorf("%s: got %q, want the cause without the query, within %d bytes", name, got, maxEventBytes)
+		}
+	}
+}
