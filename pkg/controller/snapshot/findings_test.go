@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -90,6 +91,13 @@ func TestFindings(t *testing.T) {
 			f.ExpectEvents()
 		})
 	}
+
+	runWithFixture(t, "keeps the first findings in a long event", func(t *testing.T, f *fixture) {
+		env := slices.Repeat([]corev1.EnvVar{{Name: "PET_NNODES", Value: "3"}}, 20)
+		f.Set(torch)
+		f.syncWithoutWebhook(builders.TrainJob("a", builders.Trainer(trainer.Trainer{Command: torchrun, Env: env})))
+		ct.ExpectContains(t, f.Events()[0], "env[0].name", "env[1].name", "env[2].name", "env[3].name", "env[4].name")
+	})
 
 	runWithFixture(t, "reports nothing if the webhook runs", func(_ *testing.T, f *fixture) {
 		f.Set(torch, builders.TrainJob("a", shortTTL))
