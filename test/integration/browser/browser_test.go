@@ -204,6 +204,58 @@ func TestListSortAndRefresh(t *testing.T) {
 		"0 Deleted before finishing")
 }
 
+// isVisibleScript is a JavaScript function that reports whether the last occurrence of a text in an element is neither
+// clipped nor beside the viewport.
+const isVisibleScript = `(selector, text) => {
+	const element = document.querySelector(selector);
+	const start = element.firstChild.data.lastIndexOf(text);
+	const range = new Range();
+	range.setStart(element.firstChild, start);
+	range.setEnd(element.firstChild, start + text.length);
+	const box = range.getBoundingClientRect();
+	return box.bottom <= element.getBoundingClientRect().bottom && box.right <= innerWidth;
+}`
+
+func TestCauseOfLongError(t *testing.T) {
+	for cause, message := range map[string]string{"i/o timeout": pullError, "Permission denied": mountError} {
+		baseURL, db := startServer(t)
+		blocked := newSample(t, "blocked", "llama", time.Minute, 2)
+		blocked.block(message)
+		if err := db.Write(t.Context(), []history.Change{blocked.Change}); err != nil {
+			t.Fatal(err)
+		}
+
+		for device, width := range map[string]int64{"desktop": 1280, "phone": 390} {
+			t.Run(cause+" on "+device, func(t *testing.T) {
+				ctx := newTab(t)
+				isVisible := func(selector string) bool {
+					return evaluate[bool](t, ctx, fmt.Sprintf("(%s)(%q, %q)", isVisibleScript, selector, cause))
+				}
+
+				runActions(t, ctx, chromedp.EmulateViewport(width, 800), chromedp.Navigate(baseURL+"/?namespace=blocked"))
+				if isVisible(".cause small") {
+					t.Error("the list shows the whole message, want its first lines")
+				}
+				runActions(t, ctx, chromedp.Click(chromedp.CSS(".cause summary")))
+				if !isVisible(".cause small") {
+					t.Error("the list hides the cause after a click")
+				}
+
+				runActions(t, ctx, chromedp.Navigate(baseURL+"/jobs/llama-uid"))
+				if !isVisible("#outcome p") {
+					t.Error("the TrainJob's page hides the cause")
+				}
+				if got := evaluate[int64](t, ctx, "document.documentElement.scrollWidth"); got > width {
+					t.Errorf("the TrainJob's page is %dpx wide, want at most %dpx", got, width)
+				}
+				if text := evaluate[string](t, ctx, "document.body.textContent"); strings.Contains(text, "HIDDEN") {
+					t.Errorf("the TrainJob's page has a secret: %s", text)
+				}
+			})
+		}
+	}
+}
+
 // focusedElementScript is a JavaScript expression for the name of the focused element.
 const focusedElementScript = `(() => { const e = document.activeElement; ` +
 	`return e.getAttribute("aria-label") || (e.labels?.[0] ?? e).textContent.trim() })()`
