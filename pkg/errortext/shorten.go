@@ -2,6 +2,7 @@ package errortext
 
 import (
 	"regexp"
+	"strings"
 
 	"github.com/trainjob/controller/pkg/util/redact"
 	"github.com/trainjob/controller/pkg/util/textutil"
@@ -24,7 +25,12 @@ func Shorten(message string) string { return ShortenTo(message, textutil.MaxMess
 
 // ShortenTo is like Shorten, but returns at most limit bytes. limit must be between 28 and 4096.
 func ShortenTo(message string, limit int) string {
-	message = TrimStartError(textutil.TruncateMiddleTo(message, maxMaskedBytes))
+	if len(message) > maxMaskedBytes {
+		message = textutil.TruncateMiddleTo(message, maxMaskedBytes)
+	}
+
+	// Mask before joining the lines, because some secrets, such as a cookie, end only with their line.
+	message = TrimStartError(strings.TrimSpace(message))
 	message = redact.Sanitize(urlQueryRegexp.ReplaceAllString(message, "$1"))
 
 	return textutil.TruncateMiddleTo(message, limit)

@@ -14,6 +14,7 @@ func TestShorten(t *testing.T) {
 		"plain URLs":     {"tried (http://a?v=1), then 'abfss://b/c?v=2': 403", "tried (http://a), then 'abfss://b/c': 403"},
 		"question":       {"is https://a/b down? Retrying", "is https://a/b down? Retrying"},
 		"password":       {"mount -o user=a,password=x\nOutput: Permission denied\n", "mount -o user=a,password=(masked) Output: Permission denied"},
+		"cookie":         {"GET /\nCookie: a=x; b=y\nOutput: NoSuchBucket", "GET / Cookie: (masked) Output: NoSuchBucket"},
 		"terminal codes": {"\x1b[31mfailed\x1b[0m\r\nno route", "failed no route"},
 		"query that is longer than the result": {
 			"Get https://a/b?verify=" + strings.Repeat("x", 3000) + ": EOF", "Get https://a/b: EOF",
