@@ -19,9 +19,9 @@ var volatileRegexp = regexp.MustCompile(strings.Join([]string{
 	`(-[0-9]+)?-[bcdfghjklmnpqrstvwxz2456789]{5}\b`, // The index and the random suffix of a pod's name.
 }, "|"))
 
-// omissionRegexp matches the omitted middle of a long message, and the text beside it. That text can
-// be a piece of an ID or an address, which volatileRegexp does not recognize.
-var omissionRegexp = regexp.MustCompile(`.{0,40}` + regexp.QuoteMeta(strings.TrimSpace(textutil.Omission)) + `.{0,40}`)
+// omissionRegexp matches the omitted middle of a long message, and the words beside it. Each can be
+// a piece of an ID or an address, which volatileRegexp does not recognize.
+var omissionRegexp = regexp.MustCompile(`\S{0,40} ?` + regexp.QuoteMeta(strings.TrimSpace(textutil.Omission)) + ` ?\S{0,40}`)
 
 // isSameBlocker reports whether two blockers differ only in details that do not justify a status update.
 func isSameBlocker(a, b *trainer.Blocker) bool {

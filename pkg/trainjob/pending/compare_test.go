@@ -25,6 +25,7 @@ func TestIsSameBlocker(t *testing.T) {
 		"more precise time":   {a: trainer.Blocker{Message: "T09:19:12.52Z"}, b: trainer.Blocker{Message: "T09:20:41.907113Z"}, want: true},
 		"another IPv6 server": {a: trainer.Blocker{Message: "dial [fd00::a]:443"}, b: trainer.Blocker{Message: "dial [fd00:1::3b2]:443"}, want: true},
 		"another claim":       {a: trainer.Blocker{Message: `claim "data-1" not found`}, b: trainer.Blocker{Message: `claim "data-2" not found`}},
+		"cause after numbers": {a: trainer.Blocker{Message: "[1 2 [...] 8 9]: no address"}, b: trainer.Blocker{Message: "[1 2 [...] 8 9]: denied"}},
 		"longer message":      {a: trainer.Blocker{Message: "denied"}, b: trainer.Blocker{Message: "denied: no label"}},
 		"new request ID": {
 			a:    trainer.Blocker{Message: "request id: 1d80f6e3-aaaa-4505-bbbb-7deb17431293"},
