@@ -11,6 +11,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // kind is the type of a stored object. The values are stored in the database and must not change.
@@ -158,11 +159,16 @@ func timeFromMicros(micros int64) time.Time {
 	return time.UnixMicro(micros).UTC()
 }
 
-// maxTextBytes is the maximum size of a text column. PostgreSQL rejects index entries of more than
-// about 2,700 bytes.
+// maxTextBytes is the maximum size of a text column other than the message, which has no index.
+// PostgreSQL rejects index entries of more than about 2,700 bytes.
 const maxTextBytes = 512
 
 // sanitize truncates text and removes NUL bytes and invalid UTF-8, which PostgreSQL rejects.
 func sanitize(text string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(text[:min(len(text), maxTextBytes)], "\x00", ""), "")
+}
+
+// sanitizeMessage is like sanitize, but keeps the end of the message, which has the cause.
+func sanitizeMessage(message string) string {
+	return textutil.TruncateMiddle(strings.ReplaceAll(message, "\x00", ""))
 }

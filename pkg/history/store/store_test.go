@@ -127,6 +127,7 @@ func TestRecordRoundTrip(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		c := newChange("llama", 7, func(c *history.Change) {
 			c.Snapshot, c.Digest = "kind: ClusterTrainingRuntime\n", "sha256:1"
+			c.Summary.Message = strings.Repeat("failed: ", 98) + "not found" // The summary allows 800 bytes.
 			c.JobSet = builders.JobSet(c.TrainJob)
 			c.Jobs = []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{Name: "llama-node-0", UID: "1", CreationTimestamp: timeAt(2)}}}
 			c.Pods = []corev1.Pod{

@@ -157,7 +157,7 @@ func (w *rowWriter) writeSummary(ctx context.Context, r *encodedChange) error {
 		sanitize(s.Runtime), sanitize(string(s.State)), sanitize(s.Reason),
 		s.Nodes, s.Restarts, s.Progress, timeToMicros(s.Created), timeToMicros(s.Started), timeToMicros(s.Finished),
 		deleted, string(s.DeletionReason),
-		s.GPUs, s.QueueSeconds, s.RunSeconds, timeToMicros(s.LastUpdateTime), sanitize(s.Message), encodeLabels(s.Labels),
+		s.GPUs, s.QueueSeconds, s.RunSeconds, timeToMicros(s.LastUpdateTime), sanitizeMessage(s.Message), encodeLabels(s.Labels),
 		sanitize(s.Submitter), sanitize(s.Command))
 
 	return err

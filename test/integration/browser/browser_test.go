@@ -217,10 +217,13 @@ const isVisibleScript = `(selector, text) => {
 }`
 
 func TestCauseOfLongError(t *testing.T) {
-	for cause, message := range map[string]string{"i/o timeout": pullError, "Permission denied": mountError} {
+	for cause, tc := range map[string]struct{ reason, message string }{
+		"i/o timeout":       {reason: "ImagePullBackOff", message: pullError},
+		"Permission denied": {reason: "FailedMount", message: mountError},
+	} {
 		baseURL, db := startServer(t)
 		blocked := newSample(t, "blocked", "llama", time.Minute, 2)
-		blocked.block(message)
+		blocked.block(tc.reason, tc.message)
 		if err := db.Write(t.Context(), []history.Change{blocked.Change}); err != nil {
 			t.Fatal(err)
 		}
