@@ -325,6 +325,14 @@ func TestPodHardening(t *testing.T) {
 	}
 }
 
+// The guides create the runtimes as soon as the rollout is complete. kube-proxy can need five seconds to send the
+// webhook's traffic to a new pod.
+func TestRolloutWaitsForService(t *testing.T) {
+	if got := renderDeployment(t, harness.ArtifactPath("deploy")).Spec.MinReadySeconds; got < 5 {
+		t.Errorf("got minReadySeconds %d, want at least 5", got)
+	}
+}
+
 func TestGoMemLimit(t *testing.T) {
 	container := renderDeployment(t, harness.ArtifactPath("deploy")).Spec.Template.Spec.Containers[0]
 	limits := container.Resources.Limits
