@@ -55,6 +55,12 @@ func (p *Pod) IsInterrupted() bool {
 	return p.Failure != nil && ptr.Deref(p.Failure.ExitCode, 1) == 0
 }
 
+// IsMPIWorkerOnNode reports whether the pod is an MPI worker that holds a node, and is not about to
+// free it.
+func (p *Pod) IsMPIWorkerOnNode() bool {
+	return p.MPIWorker && p.Node != "" && !p.Terminated && p.DeletionTimestamp == nil
+}
+
 // isStopped reports whether something other than the pod's own containers is ending it.
 func (p *Pod) isStopped() bool { return p.DeletionTimestamp != nil || p.IsInterrupted() }
 

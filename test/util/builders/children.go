@@ -46,6 +46,11 @@ func Pod(js *jobset.JobSet, name string, opts ...PodOption) *corev1.Pod {
 	return pod
 }
 
+// MPIWorker adds the volume that identifies a pod of the replicated job "node" as an MPI worker.
+func MPIWorker(pod *corev1.Pod) {
+	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: "mpi-ssh-auth"})
+}
+
 // Phase replaces the pod's status with a status that contains only the given phase.
 func Phase(phase corev1.PodPhase) PodOption {
 	return func(pod *corev1.Pod) { pod.Status = corev1.PodStatus{Phase: phase} }
