@@ -54,9 +54,6 @@ type attempt struct {
 	hasHiddenFailure bool
 	// relisted is true if the controller has listed the pods after a fault. A list does not show the order of their changes.
 	relisted bool
-	// suspendedAfterDisruption is true if a Job that had lost a pod was suspended while the TrainJob's
-	// status did not show it.
-	suspendedAfterDisruption bool
 	// ended is true once the TrainJob's status records that the attempt has ended.
 	ended bool
 	// counted is true if that write has counted it toward backoffLimit.
@@ -226,11 +223,6 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	}
 
 	run := a.run(getJobName(job))
-	isUnreportedSuspension := ptr.Deref(job.Spec.Suspend, false) && a.history.job.Status.State != trainer.TrainJobSuspended
-	if isUnreportedSuspension && slices.ContainsFunc(run.faults(), (*podFault).isDisruption) {
-		a.suspendedAfterDisruption = true
-	}
-
 	run.failing = hasCondition(job, batchv1.JobFailureTarget)
 	isDeleted := getLiveUID(c.server.objects[key{resource: jobs, name: job.Name}]) != job.UID
 	run.complete = hasCondition(job, batchv1.JobComplete) && !isDeleted
@@ -312,8 +304,6 @@ func (c *checker) checkEnd(a *attempt, job *trainer.TrainJob) {
 			c.addViolationf("attempt %d was counted, although only a lost pod kept a step from completing", a.number)
 		}
 	case len(excluded) > 0 && time.Since(a.createdAt) > exclusionTimeout-time.Second && job.Status.Training == nil:
-	case c.elastic && a.suspendedAfterDisruption && !a.counted:
-		c.count(limitShortSuspension)
 	default:
 		c.checkStalled(a, job)
 	}

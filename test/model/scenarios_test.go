@@ -463,8 +463,7 @@ func TestCompletionWithIncompletePodCache(t *testing.T) {
 
 // The controller sees the deletion of the pod before it sees the suspension, which is already over for the TrainJob.
 func TestShortSuspensionWithStaleCaches(t *testing.T) {
-	runScript(t, plainJob, running, func(s *script) {
-		s.startTrainJob(1)
+	suspendBriefly := func(s *script, exitCode int32) {
 		pod := s.pod(0)
 		resumeJobSets := s.stallWatch(jobSets)
 		resumeJobs := s.stallWatch(jobs)
@@ -473,10 +472,25 @@ func TestShortSuspensionWithStaleCaches(t *testing.T) {
 		s.patch(actorKueue, key{resource: jobSets, name: scriptedJob.name}, harness.SuspendPatch)
 		s.patch(actorKueue, scriptedJob, harness.ResumePatch)
 		s.settle()
+		s.exit(pod, exitCode)
 
 		resumeJobSets()
 		resumeJobs()
-		s.exit(pod, 143)
+	}
+
+	t.Run("nothing has failed", func(t *testing.T) {
+		runScript(t, plainJob, running, func(s *script) {
+			s.startTrainJob(1)
+			suspendBriefly(s, 143)
+		})
+	})
+
+	t.Run("the Job has retried a crash", func(t *testing.T) {
+		runScript(t, settings{restartedBy: actorController, podRetries: 1}, running, func(s *script) {
+			s.startTrainJob(1)
+			s.inject(s.pod(0), podCrashed)
+			suspendBriefly(s, 0)
+		})
 	})
 }
 
@@ -583,10 +597,10 @@ func TestOrphanedDuringBackoff(t *testing.T) {
 	})
 }
 
-// Deletions alone are confirmed with a live read, which would show the suspension. Together with the
-// loss of a node, they are not.
+// The controller sees the loss of a node and the deletions of a suspension at once. Only a live read
+// shows that suspension.
 func TestNodeLossBeforeUnobservedSuspension(t *testing.T) {
-	runScript(t, elasticJob, restartedOnce, func(s *script) {
+	runScript(t, elasticJob, running, func(s *script) {
 		s.startTrainJob(2)
 		host, worker := s.pod(0), s.pod(1)
 		resumeTrainJobs := s.stallWatch(trainJobs)
@@ -607,6 +621,30 @@ func TestNodeLossBeforeUnobservedSuspension(t *testing.T) {
 
 		resumeJobSets()
 		resumeJobs()
+	})
+}
+
+// If the suspension ended the attempt, the restart would wait for the lost pod, even after the
+// resumed training has succeeded.
+func TestUnobservedSuspensionBesideLostPod(t *testing.T) {
+	runScript(t, waitingElasticJob, completed, func(s *script) {
+		s.startTrainJob(2)
+		s.patch(actorUser, scriptedJob, `{"metadata":{"labels":{"kueue.x-k8s.io/queue-name":"team"}}}`)
+		host := s.pod(0)
+		s.loseNode(s.pod(1))
+
+		resumeJobSets := s.stallWatch(jobSets)
+		resumeJobs := s.stallWatch(jobs)
+		s.patch(actorKueue, scriptedJob, harness.SuspendPatch)
+		s.patch(actorKueue, key{resource: jobSets, name: scriptedJob.name}, harness.SuspendPatch)
+		s.patch(actorUser, scriptedJob, `{"spec":{"trainer":{"numNodes":1}}}`)
+		s.patch(actorKueue, scriptedJob, harness.ResumePatch)
+		s.settle()
+		s.exit(host, 0)
+		resumeJobSets()
+		resumeJobs()
+
+		s.exit(s.advanceTo(trainerJob), 0)
 	})
 }
 
