@@ -267,6 +267,10 @@ func getCountedFailures(job *trainer.TrainJob) int32 {
 	return ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{}).CountedFailures
 }
 
+func getFacts(job *trainer.TrainJob) trainer.CurrentAttemptStatus {
+	return ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{}).CurrentAttempt
+}
+
 // hasNoRetries reports whether a counted failure has failed a TrainJob.
 func hasNoRetries(job *trainer.TrainJob) bool {
 	return getOutcome(job) == backoffLimitExceeded || getOutcome(job) == failedByPolicy

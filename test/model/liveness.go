@@ -282,6 +282,11 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	restartable := getEffectiveLimits(job).BackoffLimit != nil
 	c.checkService(a, js)
 
+	if !restartable && status.Reason != trainer.ReasonPodInterrupted && c.wasInterruptedOnlyAfterCrash(a) {
+		c.count(limitHiddenInterruption)
+		return
+	}
+
 	interrupted := slices.ContainsFunc(a.interruptions(), c.isObservable)
 	if slices.ContainsFunc(a.run(trainerJob).interruptions, c.isObservable) && !c.elastic && status.State == trainer.TrainJobRunning {
 		c.addViolationf("TrainJob %s is Running, although a disruption has stopped one of its pods", job.Name)
@@ -308,6 +313,26 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	case len(a.interruptions()) == 0:
 		c.checkHealthyJob(job, js)
 	}
+}
+
+// wasInterruptedOnlyAfterCrash reports whether an attempt has interruptions, and each is the deletion of a pod after a training
+// pod or a partner had failed by itself. The controller takes such a deletion for the Job's own, except for index 0 of an elastic
+// TrainJob.
+func (c *checker) wasInterruptedOnlyAfterCrash(a *attempt) bool {
+	isCrash := func(f *podFault) bool {
+		isPartOfTraining := getJobName(f.pod) == trainerJob || isPartner(getJobName(f.pod))
+		return isPartOfTraining && f.is(slices.Concat(crashes, nodeFaults)...)
+	}
+
+	for _, f := range a.interruptions() {
+		hostsRendezvous := c.elastic && getJobName(f.pod) == trainerJob
+		earlier := a.faults[:slices.Index(a.faults, f)]
+		if !f.is(podDeleted) || hostsRendezvous || !slices.ContainsFunc(earlier, isCrash) {
+			return false
+		}
+	}
+
+	return len(a.interruptions()) > 0 && getFacts(a.history.job).Failed
 }
 
 // hasLostProofOfRetry reports whether a step, or training that has finished, has had a disruption,

@@ -173,6 +173,35 @@ func TestRemovedReplacementOfInterruptedStep(t *testing.T) {
 	})
 }
 
+// After a crash, the controller takes a deletion for the Job's own. See limitHiddenInterruption.
+func TestDeletedPodExitsWithCodeZero(t *testing.T) {
+	interrupted := result{state: trainer.TrainJobPending, reason: trainer.ReasonPodInterrupted}
+
+	for name, tc := range map[string]struct {
+		crashesFirst bool
+		fault        string
+		want         result
+	}{
+		"a deletion is reported":                {fault: podDeleted, want: interrupted},
+		"an eviction after a crash is reported": {crashesFirst: true, fault: podEvicted, want: interrupted},
+		"a deletion after a crash is not":       {crashesFirst: true, fault: podDeleted, want: running},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, settings{podRetries: 1, handlesSIGTERM: true}, tc.want, func(s *script) {
+				s.startTrainJob(2)
+				if tc.crashesFirst {
+					s.inject(s.pod(0), podCrashed)
+				}
+
+				// The pod exits before its Job sees the deletion.
+				pod := s.pod(0)
+				pod.injectFault(s.ctx, tc.fault, pod.newReporter())
+				s.exit(pod, 0)
+			})
+		})
+	}
+}
+
 // The controller never sees the interrupted pod, so the Job's success stands, as it does without the suspension.
 func TestUnobservedInterruptionBeforeResume(t *testing.T) {
 	runScript(t, waitingElasticJob, completed, func(s *script) {
