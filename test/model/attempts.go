@@ -81,10 +81,15 @@ type jobRun struct {
 	interruptions []*podFault
 	// disruptedPodSucceeded is true if the Job has counted any disrupted pod as succeeded, even one that is not needed.
 	disruptedPodSucceeded bool
-	// succeededAfterStop is true if the status already had requiredPodStopped when the Job met its success criteria.
+	// succeededAfterStop is true if the Job met its success criteria after the live read that led the controller to record
+	// requiredPodStopped.
 	succeededAfterStop bool
 	// podWasRemoved is true if a pod that has succeeded was deleted.
 	podWasRemoved bool
+	// finishedPodWasRemoved is like podWasRemoved, but ignores a pod that succeeded only after its deletion.
+	finishedPodWasRemoved bool
+	// stoppedPodExitedZero is true if a needed pod was disrupted and exited with code 0, even if the Job counted it as failed.
+	stoppedPodExitedZero bool
 	// recorded is true once status.finishedSteps has listed the replicated job because of this run.
 	recorded bool
 }
@@ -237,7 +242,7 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 	}
 	if run.succeededAt.IsZero() && hasCondition(job, batchv1.JobSuccessCriteriaMet) {
 		run.succeededAt = time.Now()
-		run.succeededAfterStop = ptr.Deref(a.history.job.Status.Recovery, trainer.RecoveryStatus{}).CurrentAttempt.RequiredPodStopped
+		run.succeededAfterStop = getFacts(a.history.job).RequiredPodStopped
 		if evaluation := a.run(evaluatorJob).execution; evaluation != nil {
 			for _, r := range evaluation.ranks {
 				r.notify()

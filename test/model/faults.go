@@ -111,14 +111,27 @@ func (c *checker) recordPod(a *attempt, write change) {
 		}
 		run.started = true
 	}
-	if pod.Status.Phase == corev1.PodSucceeded && getLiveUID(write.after) == "" {
-		run.podWasRemoved = true
+	if pod.Status.Phase == corev1.PodSucceeded {
+		c.recordSucceededPod(run, pod, write)
 	}
 
 	for _, f := range a.faults {
 		if f.pod.UID == pod.UID && f.visibleAt.IsZero() && f.showsDisruption(pod) {
 			f.visibleAt = time.Now()
 		}
+	}
+}
+
+// recordSucceededPod updates a run after a write to one of its pods that has exited with code 0.
+func (c *checker) recordSucceededPod(run *jobRun, pod *corev1.Pod, write change) {
+	if getLiveUID(write.after) == "" {
+		run.podWasRemoved = true
+		run.finishedPodWasRemoved = run.finishedPodWasRemoved || getLiveUID(write.before) != ""
+	}
+
+	isDispensable := c.elastic && run.name == trainerJob && getIndex(pod) > 0
+	if f := c.faults[pod.UID]; f != nil && f.isDisruption() && !isDispensable {
+		run.stoppedPodExitedZero = true
 	}
 }
 

@@ -4,6 +4,7 @@ package model
 // docs/reference/recovery-limitations.md.
 const (
 	limitUnfinishedEvaluator = "limit: Training runs again until its evaluator has finished"
+	limitStoppedPodExitsLate = "limit: A stopped pod outlasts its replacement"
 	limitDeletedJob          = "limit: A deleted Job runs again"
 	limitLateStep            = "limit: A step finishes in an attempt that has already failed"
 	limitDeletedJobSet       = "limit: A deleted JobSet runs again"

@@ -160,6 +160,12 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 
 	k, subresource := parsePath(request.URL.Path)
+	for subresource == "status" && n.sim.statusWritesStalled.Load() {
+		if !n.sleep(ctx, 100*time.Millisecond) {
+			return nil, errDisconnected
+		}
+	}
+
 	fault := n.pickFault(random, request.Method)
 	if outage := n.sim.statusWriteFault(); subresource == "status" && outage != "" {
 		fault = outage
