@@ -291,6 +291,10 @@ func (n *network) list(request *http.Request, resource string) *http.Response {
 		n.sim.checker.onWatchEvent(pods, watch.Bookmark, nil, nil)
 	}
 
+	if resource == jobs {
+		n.sim.checker.onJobsListed(request.URL.Query().Get("labelSelector"))
+	}
+
 	selected := matcherForRequest(request)
 	items := []any{}
 	for _, o := range objects {
