@@ -21,6 +21,8 @@ const (
 	lostAfter = 30 * time.Second
 	// nodeLostAfter is how long after its node was marked as not ready a pod that is being deleted is lost.
 	nodeLostAfter = time.Minute
+	// incidentWindow is how long status.lastFailure prefers a disruption to later ones.
+	incidentWindow = 2 * time.Minute
 	// maxAvoidedNodes is the number of nodes that a TrainJob avoids.
 	maxAvoidedNodes = 3
 	// exclusionTimeout is how long pods can be unschedulable before the controller stops excluding nodes.

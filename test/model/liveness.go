@@ -282,7 +282,7 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	restartable := getEffectiveLimits(job).BackoffLimit != nil
 	c.checkService(a, js)
 
-	if !restartable && status.Reason != trainer.ReasonPodInterrupted && c.wasInterruptedOnlyAfterCrash(a) {
+	if !restartable && status.Reason != trainer.ReasonPodInterrupted && c.hasOnlyHiddenInterruptions(a) {
 		c.count(limitHiddenInterruption)
 		return
 	}
@@ -315,24 +315,35 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	}
 }
 
-// wasInterruptedOnlyAfterCrash reports whether an attempt has interruptions, and each is the deletion of a pod after a training
-// pod or a partner had failed by itself. The controller takes such a deletion for the Job's own, except for index 0 of an elastic
-// TrainJob.
-func (c *checker) wasInterruptedOnlyAfterCrash(a *attempt) bool {
-	isCrash := func(f *podFault) bool {
-		isPartOfTraining := getJobName(f.pod) == trainerJob || isPartner(getJobName(f.pod))
-		return isPartOfTraining && f.is(slices.Concat(crashes, nodeFaults)...)
-	}
-
+// hasOnlyHiddenInterruptions reports whether an attempt has interruptions, and earlier faults keep all of them out of
+// status.lastFailure.
+func (c *checker) hasOnlyHiddenInterruptions(a *attempt) bool {
 	for _, f := range a.interruptions() {
-		hostsRendezvous := c.elastic && getJobName(f.pod) == trainerJob
-		earlier := a.faults[:slices.Index(a.faults, f)]
-		if !f.is(podDeleted) || hostsRendezvous || !slices.ContainsFunc(earlier, isCrash) {
+		hidesIt := func(earlier *podFault) bool { return c.hides(earlier, f) }
+		if !slices.ContainsFunc(a.faults[:slices.Index(a.faults, f)], hidesIt) {
 			return false
 		}
 	}
 
-	return len(a.interruptions()) > 0 && getFacts(a.history.job).Failed
+	return len(a.interruptions()) > 0
+}
+
+// hides reports whether a fault keeps a later disruption out of status.lastFailure.
+func (c *checker) hides(earlier, later *podFault) bool {
+	job := later.execution.attempt.history.job
+
+	// The status shows the first disruption of an incident.
+	if earlier.isDisruption() {
+		isShown := job.Status.LastFailure != nil && job.Status.LastFailure.PodName == earlier.pod.Name
+		return isShown && earlier.pod.UID != later.pod.UID && later.at.Sub(earlier.at) < incidentWindow
+	}
+
+	// After a crash of training, a deletion looks like the Job's own, except that of an elastic TrainJob's index 0.
+	isPartOfTraining := getJobName(earlier.pod) == trainerJob || isPartner(getJobName(earlier.pod))
+	isCrash := earlier.is(slices.Concat(crashes, nodeFaults)...) && isPartOfTraining && getFacts(job).Failed
+	hostsRendezvous := c.elastic && getJobName(later.pod) == trainerJob
+
+	return isCrash && later.is(podDeleted) && !hostsRendezvous
 }
 
 // hasLostProofOfRetry reports whether a step, or training that has finished, has had a disruption,

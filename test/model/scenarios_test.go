@@ -173,27 +173,31 @@ func TestRemovedReplacementOfInterruptedStep(t *testing.T) {
 	})
 }
 
-// After a crash, the controller takes a deletion for the Job's own. See limitHiddenInterruption.
-func TestDeletedPodExitsWithCodeZero(t *testing.T) {
+// The warning needs status.lastFailure to name the pod, which an earlier failure can prevent. See limitHiddenInterruption.
+func TestStoppedPodExitsWithCodeZero(t *testing.T) {
 	interrupted := result{state: trainer.TrainJobPending, reason: trainer.ReasonPodInterrupted}
 
 	for name, tc := range map[string]struct {
-		crashesFirst bool
+		earlierFault string
 		fault        string
 		want         result
 	}{
 		"a deletion is reported":                {fault: podDeleted, want: interrupted},
-		"an eviction after a crash is reported": {crashesFirst: true, fault: podEvicted, want: interrupted},
-		"a deletion after a crash is not":       {crashesFirst: true, fault: podDeleted, want: running},
+		"an eviction after a crash is reported": {earlierFault: podCrashed, fault: podEvicted, want: interrupted},
+		"a deletion after a crash is not":       {earlierFault: podCrashed, fault: podDeleted, want: running},
+		"a second deletion is not":              {earlierFault: podDeleted, fault: podDeleted, want: running},
+		"a second eviction is not":              {earlierFault: podEvicted, fault: podEvicted, want: running},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runScript(t, settings{podRetries: 1, handlesSIGTERM: true}, tc.want, func(s *script) {
 				s.startTrainJob(2)
-				if tc.crashesFirst {
-					s.inject(s.pod(0), podCrashed)
+				if tc.earlierFault != "" {
+					s.inject(s.pod(0), tc.earlierFault)
+					s.stopDeletedPods()
+					s.settle()
 				}
 
-				// The pod exits before its Job sees the deletion.
+				// The replacement exits before its Job sees the deletion.
 				pod := s.pod(0)
 				pod.injectFault(s.ctx, tc.fault, pod.newReporter())
 				s.exit(pod, 0)
