@@ -56,6 +56,8 @@ type attempt struct {
 	hasHiddenFailure bool
 	// relisted is true if the controller has listed the pods after a fault. A list does not show the order of their changes.
 	relisted bool
+	// hadUnreportedSuspension is true if a Job was suspended while the TrainJob's status did not show it.
+	hadUnreportedSuspension bool
 	// ended is true once the TrainJob's status records that the attempt has ended.
 	ended bool
 	// counted is true if that write has counted it toward backoffLimit.
@@ -229,6 +231,10 @@ func (c *checker) onJobSynced(job *batchv1.Job, succeeded map[int]*corev1.Pod) {
 		return
 	}
 
+	if ptr.Deref(job.Spec.Suspend, false) && a.history.job.Status.State != trainer.TrainJobSuspended {
+		a.hadUnreportedSuspension = true
+	}
+
 	run := a.run(getJobName(job))
 	run.failing = hasCondition(job, batchv1.JobFailureTarget)
 	isDeleted := getLiveUID(c.server.objects[key{resource: jobs, name: job.Name}]) != job.UID
@@ -315,6 +321,8 @@ func (c *checker) checkEnd(a *attempt, job *trainer.TrainJob) {
 			c.addViolationf("attempt %d was counted, although only a lost pod kept a step from completing", a.number)
 		}
 	case len(excluded) > 0 && time.Since(a.createdAt) > exclusionTimeout-time.Second && job.Status.Training == nil:
+	case a.hadUnreportedSuspension && getFacts(job).Failed && getFacts(job).RequiredPodStopped:
+		c.count(limitShortSuspension)
 	default:
 		c.checkStalled(a, job)
 	}

@@ -9,6 +9,7 @@ const (
 	limitLateStep            = "limit: A step finishes in an attempt that has already failed"
 	limitDeletedJobSet       = "limit: A deleted JobSet runs again"
 	limitRetriedFailJob      = "limit: A failure that matches a FailJob rule is retried"
+	limitShortSuspension     = "limit: A short suspension ends in a restart"
 	limitReadyAfterResume    = "limit: A wait for a node is counted after a resume"
 	limitOutdatedCause       = "limit: The status shows an outdated cause"
 	limitHiddenInterruption  = "limit: An interrupted pod is not reported"

@@ -495,36 +495,48 @@ func TestCompletionWithIncompletePodCache(t *testing.T) {
 }
 
 // The controller sees the deletion of the pod before it sees the suspension, which is already over for the TrainJob.
+// After a crash, it takes that deletion for a failing Job's, and does not confirm it. See limitShortSuspension.
 func TestShortSuspensionWithStaleCaches(t *testing.T) {
-	suspendBriefly := func(s *script, exitCode int32) {
-		pod := s.pod(0)
-		resumeJobSets := s.stallWatch(jobSets)
-		resumeJobs := s.stallWatch(jobs)
+	retryingJob := settings{restartedBy: actorController, podRetries: 1}
+	waitingAndRetryingJob := settings{restartedBy: actorController, podRetries: 1, replacesFailedPods: true}
+	countedOnce := restartedOnce
+	countedOnce.counted = 1
 
-		s.patch(actorKueue, scriptedJob, harness.SuspendPatch)
-		s.patch(actorKueue, key{resource: jobSets, name: scriptedJob.name}, harness.SuspendPatch)
-		s.patch(actorKueue, scriptedJob, harness.ResumePatch)
-		s.settle()
-		s.exit(pod, exitCode)
+	for name, tc := range map[string]struct {
+		settings     settings
+		earlierFault string
+		want         result
+	}{
+		"nothing has failed":                               {settings: plainJob, want: running},
+		"elastic, after an eviction":                       {settings: elasticJob, earlierFault: podEvicted, want: running},
+		"elastic, after a crash":                           {settings: elasticJob, earlierFault: podCrashed, want: restartedOnce},
+		"after a crash":                                    {settings: retryingJob, earlierFault: podCrashed, want: restartedOnce},
+		"after a crash, with podReplacementPolicy: Failed": {settings: waitingAndRetryingJob, earlierFault: podCrashed, want: countedOnce},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, tc.settings, tc.want, func(s *script) {
+				s.backoffLimit = 1
+				s.startTrainJob(2)
+				if tc.earlierFault != "" {
+					s.inject(s.pod(1), tc.earlierFault)
+					s.stopDeletedPods()
+				}
 
-		resumeJobSets()
-		resumeJobs()
+				pod := s.pod(0)
+				resumeJobSets := s.stallWatch(jobSets)
+				resumeJobs := s.stallWatch(jobs)
+				s.patch(actorKueue, scriptedJob, harness.SuspendPatch)
+				s.patch(actorKueue, key{resource: jobSets, name: scriptedJob.name}, harness.SuspendPatch)
+				s.patch(actorKueue, scriptedJob, harness.ResumePatch)
+				s.settle()
+				s.exit(pod, 0)
+
+				resumeJobSets()
+				resumeJobs()
+				s.stopDeletedPods()
+			})
+		})
 	}
-
-	t.Run("nothing has failed", func(t *testing.T) {
-		runScript(t, plainJob, running, func(s *script) {
-			s.startTrainJob(1)
-			suspendBriefly(s, 143)
-		})
-	})
-
-	t.Run("the Job has retried a crash", func(t *testing.T) {
-		runScript(t, settings{restartedBy: actorController, podRetries: 1}, running, func(s *script) {
-			s.startTrainJob(1)
-			s.inject(s.pod(0), podCrashed)
-			suspendBriefly(s, 0)
-		})
-	})
 }
 
 // Without a backoffLimit, the Job replaces index 0, and elastic training does not need the interrupted pod.
