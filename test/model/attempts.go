@@ -21,7 +21,7 @@ const (
 	lostAfter = 30 * time.Second
 	// nodeLostAfter is how long after its node was marked as not ready a pod that is being deleted is lost.
 	nodeLostAfter = time.Minute
-	// incidentWindow is how long status.lastFailure prefers a disruption to later ones.
+	// incidentWindow is how close two faults must be to belong to the same incident in status.lastFailure.
 	incidentWindow = 2 * time.Minute
 	// maxAvoidedNodes is the number of nodes that a TrainJob avoids.
 	maxAvoidedNodes = 3

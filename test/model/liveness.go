@@ -282,13 +282,14 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	restartable := getEffectiveLimits(job).BackoffLimit != nil
 	c.checkService(a, js)
 
-	if !restartable && status.Reason != trainer.ReasonPodInterrupted && c.hasOnlyHiddenInterruptions(a) {
+	interrupted := slices.ContainsFunc(a.interruptions(), c.isObservable)
+	if interrupted && !restartable && status.Reason != trainer.ReasonPodInterrupted && c.hasOnlyHiddenInterruptions(a) {
 		c.count(limitHiddenInterruption)
-		return
+		interrupted = false
 	}
 
-	interrupted := slices.ContainsFunc(a.interruptions(), c.isObservable)
-	if slices.ContainsFunc(a.run(trainerJob).interruptions, c.isObservable) && !c.elastic && status.State == trainer.TrainJobRunning {
+	lacksRank := interrupted && slices.ContainsFunc(a.run(trainerJob).interruptions, c.isObservable)
+	if lacksRank && !c.elastic && status.State == trainer.TrainJobRunning {
 		c.addViolationf("TrainJob %s is Running, although a disruption has stopped one of its pods", job.Name)
 	}
 
@@ -315,35 +316,47 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	}
 }
 
-// hasOnlyHiddenInterruptions reports whether an attempt has interruptions, and earlier faults keep all of them out of
-// status.lastFailure.
+// hasOnlyHiddenInterruptions reports whether other faults keep all interruptions of an attempt out of status.lastFailure.
 func (c *checker) hasOnlyHiddenInterruptions(a *attempt) bool {
 	for _, f := range a.interruptions() {
-		hidesIt := func(earlier *podFault) bool { return c.hides(earlier, f) }
-		if !slices.ContainsFunc(a.faults[:slices.Index(a.faults, f)], hidesIt) {
+		hidesIt := func(other *podFault) bool { return c.looksLikeCleanupAfter(f, other) || isShownInstead(other, f) }
+		if !slices.ContainsFunc(a.faults, hidesIt) {
 			return false
 		}
 	}
 
-	return len(a.interruptions()) > 0
+	return true
 }
 
-// hides reports whether a fault keeps a later disruption out of status.lastFailure.
-func (c *checker) hides(earlier, later *podFault) bool {
-	job := later.execution.attempt.history.job
-
-	// The status shows the first disruption of an incident.
-	if earlier.isDisruption() {
-		isShown := job.Status.LastFailure != nil && job.Status.LastFailure.PodName == earlier.pod.Name
-		return isShown && earlier.pod.UID != later.pod.UID && later.at.Sub(earlier.at) < incidentWindow
+// looksLikeCleanupAfter reports whether a fault is a deletion that follows a crash of training, and so could be the Job's own.
+func (c *checker) looksLikeCleanupAfter(f, crash *podFault) bool {
+	// The controller always reports the deletion of an elastic TrainJob's index 0.
+	hostsRendezvous := c.elastic && getJobName(f.pod) == trainerJob
+	if !f.is(podDeleted) || hostsRendezvous {
+		return false
 	}
 
-	// After a crash of training, a deletion looks like the Job's own, except that of an elastic TrainJob's index 0.
-	isPartOfTraining := getJobName(earlier.pod) == trainerJob || isPartner(getJobName(earlier.pod))
-	isCrash := earlier.is(slices.Concat(crashes, nodeFaults)...) && isPartOfTraining && getFacts(job).Failed
-	hostsRendezvous := c.elastic && getJobName(later.pod) == trainerJob
+	name := getJobName(crash.pod)
+	isPartOfTraining := name == trainerJob || isPartner(name)
+	isRecorded := getFacts(f.execution.attempt.history.job).Failed
 
-	return isCrash && later.is(podDeleted) && !hostsRendezvous
+	return crash.is(slices.Concat(crashes, nodeFaults)...) && isPartOfTraining && isRecorded && !crash.at.After(f.at)
+}
+
+// isShownInstead reports whether status.lastFailure names the pod of another fault, and may prefer it to an interruption.
+func isShownInstead(other, interruption *podFault) bool {
+	shown := interruption.execution.attempt.history.job.Status.LastFailure
+	if shown == nil || shown.PodName != other.pod.Name || other.pod.UID == interruption.pod.UID {
+		return false
+	}
+
+	// The status shows the latest incident. Within one, it prefers a disruption to an error.
+	delay := other.at.Sub(interruption.at)
+	if delay.Abs() < incidentWindow {
+		return other.isDisruption()
+	}
+
+	return delay > 0
 }
 
 // hasLostProofOfRetry reports whether a step, or training that has finished, has had a disruption,

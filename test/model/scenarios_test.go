@@ -173,20 +173,24 @@ func TestRemovedReplacementOfInterruptedStep(t *testing.T) {
 	})
 }
 
-// The warning needs status.lastFailure to name the pod, which an earlier failure can prevent. See limitHiddenInterruption.
+// The warning needs status.lastFailure to name the pod, which another failure can prevent. See limitHiddenInterruption.
 func TestStoppedPodExitsWithCodeZero(t *testing.T) {
 	interrupted := result{state: trainer.TrainJobPending, reason: trainer.ReasonPodInterrupted}
 
 	for name, tc := range map[string]struct {
 		earlierFault string
 		fault        string
-		want         result
+		// laterFault happens to another pod, in a later incident.
+		laterFault string
+		want       result
 	}{
-		"a deletion is reported":                {fault: podDeleted, want: interrupted},
-		"an eviction after a crash is reported": {earlierFault: podCrashed, fault: podEvicted, want: interrupted},
-		"a deletion after a crash is not":       {earlierFault: podCrashed, fault: podDeleted, want: running},
-		"a second deletion is not":              {earlierFault: podDeleted, fault: podDeleted, want: running},
-		"a second eviction is not":              {earlierFault: podEvicted, fault: podEvicted, want: running},
+		"a deletion is reported":                   {fault: podDeleted, want: interrupted},
+		"an eviction after a crash is reported":    {earlierFault: podCrashed, fault: podEvicted, want: interrupted},
+		"an eviction after a deletion is reported": {earlierFault: podDeleted, fault: podEvicted, want: interrupted},
+		"a deletion after a crash is not":          {earlierFault: podCrashed, fault: podDeleted, want: running},
+		"a second deletion is not":                 {earlierFault: podDeleted, fault: podDeleted, want: running},
+		"a second eviction is not":                 {earlierFault: podEvicted, fault: podEvicted, want: running},
+		"a later crash replaces the report":        {fault: podDeleted, laterFault: podCrashed, want: running},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runScript(t, settings{podRetries: 1, handlesSIGTERM: true}, tc.want, func(s *script) {
@@ -197,10 +201,15 @@ func TestStoppedPodExitsWithCodeZero(t *testing.T) {
 					s.settle()
 				}
 
-				// The replacement exits before its Job sees the deletion.
+				// The pod exits before its Job sees the deletion.
 				pod := s.pod(0)
 				pod.injectFault(s.ctx, tc.fault, pod.newReporter())
 				s.exit(pod, 0)
+
+				if tc.laterFault != "" {
+					time.Sleep(incidentWindow)
+					s.inject(s.pod(1), tc.laterFault)
+				}
 			})
 		})
 	}
