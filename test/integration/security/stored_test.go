@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"sort"
 	"strings"
 	"testing"
@@ -19,6 +20,14 @@ import (
 
 // TestUnlistableRunbook stores TrainJobs that break every list, installs the admission policy too late, and follows the runbook.
 func TestUnlistableRunbook(t *testing.T) {
+	const alert = "TrainJobInformerFailing"
+	runbook := harness.Guide(t, "troubleshooting/alerts.md")
+	i := slices.IndexFunc(runbook, func(section harness.Section) bool { return section.Heading == alert })
+	if i < 0 || len(runbook[i].Blocks) != 2 {
+		t.Fatalf("got sections %+v, want %s with the commands that find and delete an object", runbook, alert)
+	}
+	find, remove := runbook[i].Blocks[0], runbook[i].Blocks[1]
+
 	startController(t)
 	neighbor := newTestTenant(t)
 	namespace := env.CreateNamespace(t)
@@ -54,11 +63,6 @@ func TestUnlistableRunbook(t *testing.T) {
 		return ""
 	})
 
-	runbook := harness.Guide(t, "troubleshooting/alerts.md")
-	if len(runbook) != 1 || len(runbook[0].Blocks) != 2 {
-		t.Fatalf("got sections %+v, want one with the commands that find and delete an object", runbook)
-	}
-	find, remove := runbook[0].Blocks[0], runbook[0].Blocks[1]
 	shell := env.NewShell(t)
 
 	want := fmt.Sprintf("\"name\":\"held\"\n\"namespace\":%[1]q\n\"name\":\"plain\"\n\"namespace\":%[1]q\n", namespace)
