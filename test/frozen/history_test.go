@@ -1,0 +1,104 @@
+package frozen
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/store"
+	"github.com/trainjob/controller/test/util/postgres"
+)
+
+func TestFrozenSQLite(t *testing.T) {
+	t.Parallel()
+
+	ForEachRecording(t, func(t *testing.T, r Recording) {
+		database := filepath.Join(t.TempDir(), "history.db")
+		must(t, os.WriteFile(database, r.Read(t, SQLiteFile), 0o600))
+		testDatabase(t, r, database, SQLiteRecordsFile)
+	})
+}
+
+func TestFrozenPostgreSQL(t *testing.T) {
+	t.Parallel()
+
+	server, err := postgres.Start(t.Context(), filepath.Join("..", ".."))
+	if errors.Is(err, postgres.ErrNotInstalled) && os.Getenv("TRAINJOB_POSTGRES") != "required" {
+		t.Skip(err)
+	}
+	must(t, err)
+	t.Cleanup(func() { must(t, server.Stop()) })
+
+	ForEachRecording(t, func(t *testing.T, r Recording) {
+		database, err := server.CreateDatabase(t.Context(), string(r))
+		must(t, err)
+		must(t, server.Restore(t.Context(), database, r.Read(t, PostgresFile)))
+		testDatabase(t, r, database, PostgresRecordsFile)
+	})
+}
+
+// testDatabase checks that a database has the records that its own version has served, and accepts new data.
+func testDatabase(t *testing.T, r Recording, database, recordsFile string) {
+	db, err := store.Open(t.Context(), database)
+	must(t, err)
+	t.Cleanup(func() { must(t, db.Close()) })
+
+	var served []map[string]any
+	must(t, json.Unmarshal(r.Read(t, recordsFile), &served))
+	page, err := db.List(t.Context(), history.Query{})
+	must(t, err)
+	if len(page.Jobs) != len(served) || len(served) == 0 {
+		t.Fatalf("the list has %d TrainJobs, want %d", len(page.Jobs), len(served))
+	}
+
+	for i, summary := range page.Jobs {
+		record, err := db.Record(t.Context(), summary.UID)
+		must(t, err)
+
+		// The server has added the time since the last update to those of an unfinished TrainJob.
+		want := maps.Clone(served[i])
+		switch record.State {
+		case "Running":
+			delete(want, "runSeconds")
+		case "Suspended":
+			delete(want, "queueSeconds")
+		}
+		ExpectWhole(t, "the record of "+summary.Name, want, record)
+
+		// The API does not serve this UID, but access to the record depends on it.
+		if uid := r.Object(t, "Namespace", record.Namespace).GetUID(); record.NamespaceUID != uid {
+			t.Errorf("the record of %s has the namespace UID %q, want %q", summary.Name, record.NamespaceUID, uid)
+		}
+	}
+
+	latest, err := db.Latest(t.Context(), page.Jobs[0].Namespace, "running")
+	must(t, err)
+	testContinuedRecord(t, db, latest)
+}
+
+// testContinuedRecord adds to the record of an unfinished TrainJob, and creates another record.
+func testContinuedRecord(t *testing.T, db *store.Store, summary history.Summary) {
+	before, err := db.Record(t.Context(), summary.UID)
+	must(t, err)
+
+	point := history.ProgressPoint{Time: before.Created.Add(time.Hour), Metrics: map[string]string{"loss": "0.1"}}
+	other := before.TrainJob.DeepCopy()
+	other.UID = "other"
+	summary.UID = other.UID
+	must(t, db.Write(t.Context(), []history.Change{
+		{UID: before.UID, TrainJob: before.TrainJob, Summary: before.Summary, ProgressHistory: []history.ProgressPoint{point}},
+		{UID: other.UID, TrainJob: other, Summary: summary},
+	}))
+
+	after, err := db.Record(t.Context(), before.UID)
+	must(t, err)
+	before.ProgressHistory = append(before.ProgressHistory, point)
+	ExpectWhole(t, "the continued record", before, after)
+	_, err = db.Record(t.Context(), other.UID)
+	must(t, err)
+}
