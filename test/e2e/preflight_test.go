@@ -167,7 +167,8 @@ fi
 case "$1" in
 "") echo "| NVIDIA-SMI 535.104.05   Driver Version: 535.104.05   CUDA Version: 12.2 |" ;;
 -L) for i in 0 1 2 3 4 5 6 7; do echo "GPU $i: NVIDIA H100 80GB HBM3 (UUID: GPU-$i)"; done ;;
-*pstate) for i in 0 1 2 3 4 5 6 7; do echo "$i, NVIDIA H100 80GB HBM3, 535.104.05, 0, [N/A], P0"; done ;;
+*pstate) for i in 0 1 2 3 4 5 6 7; do echo "$i, NVIDIA H100 80GB HBM3, P0"; done ;;
+*volatile.total | *retired_pages.pending) for i in 0 1 2 3 4 5 6 7; do echo "$i, 0"; done ;;
 *) exit 2 ;;
 esac
 `

@@ -52,7 +52,15 @@ var gpuQueries = []gpuQuery{
 	{
 		flag: "--query-gpu",
 		// Drivers without a recovery action report in pstate that a GPU requires a reset.
-		fields: []string{"index", fieldName, "driver_version", fieldVolatileECC, fieldRetirementPending, "pstate"},
+		fields: []string{"index", fieldName, "pstate"},
+	},
+	{
+		flag:   "--query-gpu",
+		fields: []string{"index", fieldVolatileECC},
+	},
+	{
+		flag:   "--query-gpu",
+		fields: []string{"index", fieldRetirementPending},
 	},
 	{
 		flag:       "--query-remapped-rows",
