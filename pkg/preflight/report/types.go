@@ -99,6 +99,9 @@ const (
 	ScopeUnknown Scope = "Unknown"
 )
 
+// Scopes lists the valid scopes.
+var Scopes = []Scope{ScopeNode, ScopeJob, ScopePeer, ScopeGroup, ScopeCluster, ScopeUnknown}
+
 // These reasons are common to all checks.
 const (
 	ReasonPassed              = "Passed"
