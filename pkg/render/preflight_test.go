@@ -49,6 +49,18 @@ func TestPreflightImage(t *testing.T) {
 	}
 }
 
+func TestPreflightOmitsMountsThatAListCannotHold(t *testing.T) {
+	node := &corev1.Container{}
+	for _, path := range []string{"/a,b", "/a\nb", "/a ", "/$(A)", "/my data"} {
+		node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{MountPath: path})
+	}
+
+	env := envValues(corev1.Container{Env: preflightEnv(trainJob(), node, 0)})
+	if got := env["PREFLIGHT_MOUNTS"]; got != "/my data" {
+		t.Errorf("got PREFLIGHT_MOUNTS %q, want only /my data", got)
+	}
+}
+
 func TestPreflightInherit(t *testing.T) {
 	pod := renderPreflight(t,
 		withTrainer(trainer.Trainer{

@@ -66,16 +66,25 @@ func TestRun(t *testing.T) {
 		"flag overrides environment variable": {
 			args: []string{"--storage-paths=" + dir}, env: []string{"PREFLIGHT_STORAGE_PATHS=" + dir + "/none"}, reason: "Passed",
 		},
-		"empty variable":   {env: []string{"PREFLIGHT_TIMEOUT="}, reason: "AllSkipped"},
-		"unknown variable": {env: []string{"PREFLIGHT_TIMOUT=1s"}, reason: "AllSkipped", log: "unknown environment variable PREFLIGHT_TIMOUT"},
-		"invalid variable": {env: []string{"PREFLIGHT_TIMEOUT=soon"}, exitCode: 30, reason: "InvalidConfig", log: `PREFLIGHT_TIMEOUT "soon"`},
-		"unknown flag":     {args: []string{"--nope"}, exitCode: 30, reason: "InvalidConfig", log: "--nope"},
-		"unknown check":    {args: []string{"--skip=tcp"}, exitCode: 30, reason: "InvalidConfig", log: `PREFLIGHT_SKIP "tcp": must be one of gpu,`},
-		"unknown backend":  {env: []string{"PREFLIGHT_BACKEND=ncll"}, exitCode: 30, reason: "InvalidConfig", log: "must be auto, gloo or nccl"},
-		"invalid path":     {args: []string{"--storage-paths=/a:rw"}, exitCode: 30, reason: "InvalidConfig", log: "PATH[:ro][:optional]"},
-		"invalid nnodes":   {env: []string{"PET_NNODES=0"}, exitCode: 30, reason: "InvalidConfig", log: `PET_NNODES "0"`},
-		"elastic":          {env: []string{"PET_NNODES=2:4"}, exitCode: 30, reason: "InvalidConfig", log: "elastic TrainJobs are not supported"},
-		"missing index":    {env: []string{"PET_NNODES=2"}, exitCode: 30, reason: "InvalidConfig", log: "PET_NODE_RANK"},
+		"missing path on the second line": {
+			env: []string{"PREFLIGHT_STORAGE_PATHS=" + dir + "\n" + dir + "/none\n"}, exitCode: 30, reason: "StorageMissing",
+		},
+		"space before a path": {env: []string{"PREFLIGHT_STORAGE_PATHS=" + dir + ", " + t.TempDir()}, reason: "Passed"},
+		"space before a check": {
+			env: []string{"PREFLIGHT_STORAGE_PATHS=" + dir + "/none", "PREFLIGHT_WARN_ONLY=gpu, storage"}, reason: "StorageMissing",
+		},
+		"repeated list flag":    {args: []string{"--storage-paths=" + dir + "/none", "--storage-paths=" + dir}, exitCode: 30, reason: "StorageMissing"},
+		"newline after a value": {env: []string{"PREFLIGHT_TIMEOUT=5m\n"}, reason: "AllSkipped"},
+		"empty variable":        {env: []string{"PREFLIGHT_TIMEOUT="}, reason: "AllSkipped"},
+		"unknown variable":      {env: []string{"PREFLIGHT_TIMOUT=1s"}, reason: "AllSkipped", log: "unknown environment variable PREFLIGHT_TIMOUT"},
+		"invalid variable":      {env: []string{"PREFLIGHT_TIMEOUT=soon"}, exitCode: 30, reason: "InvalidConfig", log: `PREFLIGHT_TIMEOUT "soon"`},
+		"unknown flag":          {args: []string{"--nope"}, exitCode: 30, reason: "InvalidConfig", log: "--nope"},
+		"unknown check":         {args: []string{"--skip=tcp"}, exitCode: 30, reason: "InvalidConfig", log: `PREFLIGHT_SKIP "tcp": must be one of gpu,`},
+		"unknown backend":       {env: []string{"PREFLIGHT_BACKEND=ncll"}, exitCode: 30, reason: "InvalidConfig", log: "must be auto, gloo or nccl"},
+		"invalid path":          {args: []string{"--storage-paths=/a:rw"}, exitCode: 30, reason: "InvalidConfig", log: "PATH[:ro][:optional]"},
+		"invalid nnodes":        {env: []string{"PET_NNODES=0"}, exitCode: 30, reason: "InvalidConfig", log: `PET_NNODES "0"`},
+		"elastic":               {env: []string{"PET_NNODES=2:4"}, exitCode: 30, reason: "InvalidConfig", log: "elastic TrainJobs are not supported"},
+		"missing index":         {env: []string{"PET_NNODES=2"}, exitCode: 30, reason: "InvalidConfig", log: "PET_NODE_RANK"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			termination, file := createTerminationLog(t), filepath.Join(t.TempDir(), "report.json")

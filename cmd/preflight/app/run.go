@@ -34,20 +34,20 @@ type options struct {
 
 func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.SortFlags = false
-	flags.StringSliceVar(&o.Skip, "skip", nil,
-		"Comma-separated list of checks to skip. Valid values are "+strings.Join(checks.Names(), ", ")+" and 'all'.")
-	flags.StringSliceVar(&o.Require, "require", nil,
-		"Comma-separated list of required checks. The TrainJob fails if a required check is not applicable or cannot be run. "+
+	flags.Var((*listValue)(&o.Skip), "skip",
+		"List of checks to skip. Valid values are "+strings.Join(checks.Names(), ", ")+" and 'all'.")
+	flags.Var((*listValue)(&o.Require), "require",
+		"List of required checks. The TrainJob fails if a required check is not applicable or cannot be run. "+
 			"Use 'all' to require all checks.")
-	flags.StringSliceVar(&o.WarnOnly, "warn-only", nil,
-		"Comma-separated list of checks for which failures are reported as warnings. Use 'all' to select all checks.")
+	flags.Var((*listValue)(&o.WarnOnly), "warn-only",
+		"List of checks for which failures are reported as warnings. Use 'all' to select all checks.")
 	flags.DurationVar(&o.Timeout, "timeout", 2*time.Minute,
 		"The timeout for each step of a check, excluding the time spent waiting for other pods. "+
 			"It also limits how long the api check retries.")
 	flags.DurationVar(&o.PeerTimeout, "peer-timeout", time.Hour,
 		"The maximum time to wait for the other pods. If the timeout expires, preflight reports a warning and continues.")
-	flags.StringSliceVar(&o.StoragePaths, "storage-paths", nil,
-		"Comma-separated list of paths that must be writable, in the format PATH[:ro][:optional]. "+
+	flags.Var((*listValue)(&o.StoragePaths), "storage-paths",
+		"List of paths that must be writable, in the format PATH[:ro][:optional]. "+
 			"With ro, the path must only be readable. With optional, a failure is a warning.")
 	flags.StringVar(&o.DNSFallbackAddr, "dns-fallback-addr", "",
 		"The fallback IP address or hostname of pod 0. "+
@@ -67,8 +67,8 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 		"The number of NVIDIA GPUs requested by the container, or -1 if unknown. Set by the controller.")
 	flags.IntVar(&o.ClaimedGPUs, "claimed-gpus", 0,
 		"The number of GPUs that the container requests through resource claims. Set by the controller.")
-	flags.StringSliceVar(&o.Mounts, "mounts", nil,
-		"Comma-separated list of the training container's volume mount paths, which must be readable. Set by the controller.")
+	flags.Var((*listValue)(&o.Mounts), "mounts",
+		"List of the training container's volume mount paths, which must be readable. Set by the controller.")
 	flags.StringVar(&o.HostsFile, "hosts-file", "",
 		"If set, a copy of /etc/hosts is written to this file, with an entry for the fallback address if it is used. Set by the controller.")
 	flags.StringVar(&o.TrainJobUID, "trainjob-uid", "",
@@ -89,7 +89,8 @@ func (o *options) applyEnvironment(flags *pflag.FlagSet) error {
 		name := envVar(f.Name)
 		known[name] = true
 
-		value := o.Getenv(name)
+		// A YAML block scalar ends with a newline.
+		value := strings.TrimSpace(o.Getenv(name))
 		if value == "" || f.Changed {
 			return
 		}
@@ -120,6 +121,7 @@ func runCommand(environ []string, exitCode *int) *cobra.Command {
 		Long: `Run the checks in an init container of a training pod.
 
 You can also set each flag with an environment variable, such as PREFLIGHT_WARN_ONLY for --warn-only.
+Separate the entries of a list with commas or newlines.
 
 Exit codes:
   0    No check failed. Training can start.
