@@ -41,10 +41,10 @@ func newProject(s *scenario, spec trainer.TrainingRuntimeSpec) *project {
 	return p
 }
 
-// run runs the project in two pods, as the scenario's TrainJob.
+// run runs the project in two pods, as the scenario's TrainJob. It keeps no files, unless args has its own --workdir.
 func (p *project) run(args ...string) *plugin.Command {
 	flags := []string{"run", "--dir", p.source, "--name", p.job, "--runtime", p.runtime, "--nodes=2", "--deadline=1h", "-e", "OMP_NUM_THREADS=1"}
-	return p.user.Start(p.t, slices.Concat(flags, args)...)
+	return p.user.Start(p.t, slices.Concat(flags, []string{"--workdir=None"}, args)...)
 }
 
 // stacks returns the report of the stacks command, and the ranks of its groups, as in "[1] [0 2 3]".

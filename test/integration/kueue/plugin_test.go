@@ -1,6 +1,7 @@
 package kueue
 
 import (
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -107,7 +108,7 @@ func TestPluginRunGracePeriod(t *testing.T) {
 	plugin.WriteFile(t, dir, "train.py", "")
 
 	run := administrator(namespace).Start(t, "run", "--dir", dir, "--name=a", "--runtime", harness.RuntimeName, "--queue", harness.KueueQueue,
-		"--grace-period=5m", "train.py")
+		"--workdir=None", "--grace-period=5m", "train.py")
 	run.WaitFor("Running\n")
 	if output := run.Output(); strings.Contains(output, "without waiting in its queue") {
 		t.Errorf("got output %q, want no warning about Kueue", output)
@@ -118,6 +119,26 @@ func TestPluginRunGracePeriod(t *testing.T) {
 	if got := *pod.TerminationGracePeriodSeconds; got != 300 || !slices.Contains(pod.Containers[0].Env, timeout) {
 		t.Errorf("got a grace period of %d seconds and the environment %v, want 300 for the pod and torchrun", got, pod.Containers[0].Env)
 	}
+}
+
+// An exported TrainJob has the patch that Kueue's webhook adds to each new one.
+func TestPluginRunExportedTrainJob(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
+	dir := t.TempDir()
+	plugin.WriteFile(t, dir, "train.py", "")
+	run := func(flags ...string) *plugin.Command {
+		return administrator(namespace).Start(t, slices.Concat([]string{"run", "--dir", dir, "--workdir=None"}, flags, []string{"train.py"})...)
+	}
+
+	run("--name=a", "--runtime", harness.RuntimeName, "--queue", harness.KueueQueue).WaitFor("Running\n")
+	plugin.WriteFile(t, dir, "job.yaml", env.Kubectl(t, "-n", namespace, "get", "trainjob", "a", "-o", "yaml"))
+	env.DeleteTrainJob(t, namespace, "a")
+
+	run("--name=b", "-f", filepath.Join(dir, "job.yaml")).WaitFor("Running\n")
+	waitForRunningInPool(t, namespace, "b", "spot", 2)
 }
 
 func administrator(namespace string) plugin.User {

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/rand"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -35,6 +36,27 @@ func renewWrapper(job *trainer.TrainJob) *launch.Workdir {
 	job.Spec.Trainer.Command = settings.Wrapper()
 
 	return settings.Workdir
+}
+
+// writableClaimMounts returns the mounts through which the training container can write to a claim.
+func (p *plan) writableClaimMounts() []corev1.VolumeMount {
+	writable := sets.New[string]()
+	for _, volume := range slices.Concat(p.pod.Volumes, p.patch.Volumes) {
+		if claim := volume.PersistentVolumeClaim; claim != nil && !claim.ReadOnly {
+			writable.Insert(volume.Name)
+		}
+	}
+
+	// JobSet adds the volumes for these.
+	for _, policy := range p.runtime.Spec.Template.Spec.VolumeClaimPolicies {
+		for _, template := range policy.Templates {
+			writable.Insert(template.Name)
+		}
+	}
+
+	mounts := slices.Concat(p.node().VolumeMounts, p.patch.Containers[0].VolumeMounts)
+
+	return slices.DeleteFunc(mounts, func(mount corev1.VolumeMount) bool { return mount.ReadOnly || !writable.Has(mount.Name) })
 }
 
 // checkWorkdir verifies that all training pods can write to the claim of --workdir, unless the user

@@ -1,0 +1,86 @@
+package run
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/cluster"
+	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/util/redact"
+)
+
+// credentialKeyPrefix starts the keys of environment variables in a run's Secret. A number follows,
+// because not every name of an environment variable is a valid key.
+const credentialKeyPrefix = "trainjob-env-"
+
+// isReadByController reports whether the value of an environment variable changes how a TrainJob is
+// rendered. The controller would not see it in a Secret.
+func isReadByController(name string) bool {
+	return name == trainer.EnvWorkerHook || name == framework.EnvClusterDomain
+}
+
+// looksLikeCredential recognizes a name such as WANDB_API_KEY, or a value such as a URL with a password.
+func looksLikeCredential(name, value string) bool {
+	return redact.IsSecret(name, value) || redact.MaskSecrets(value) != value
+}
+
+// moveCredentials replaces environment variables with references to the TrainJob's Secret, and returns
+// the data for that Secret. The view role can read TrainJobs and pods, but not Secrets.
+func moveCredentials(job *trainer.TrainJob, secretName string, credentials map[string]string) map[string][]byte {
+	data := map[string][]byte{}
+	for i, env := range job.Spec.Trainer.Env {
+		value, found := credentials[env.Name]
+		if !found {
+			continue
+		}
+
+		key := credentialKeyPrefix + strconv.Itoa(i)
+		data[key] = []byte(value)
+		selector := &corev1.SecretKeySelector{LocalObjectReference: corev1.LocalObjectReference{Name: secretName}, Key: key}
+		job.Spec.Trainer.Env[i] = corev1.EnvVar{Name: env.Name, ValueFrom: &corev1.EnvVarSource{SecretKeyRef: selector}}
+	}
+
+	return data
+}
+
+// findCredentials returns the environment variables that moveCredentials has replaced. They share
+// their references with the TrainJob.
+func findCredentials(job *trainer.TrainJob) []corev1.EnvVar {
+	var found []corev1.EnvVar
+	for _, env := range ptr.Deref(job.Spec.Trainer, trainer.Trainer{}).Env {
+		ref := ptr.Deref(env.ValueFrom, corev1.EnvVarSource{}).SecretKeyRef
+		if ref != nil && strings.HasPrefix(ref.Key, credentialKeyPrefix) {
+			found = append(found, env)
+		}
+	}
+
+	return found
+}
+
+// inheritCredentials adds the values that an exported TrainJob has in its Secret to credentials. That
+// Secret is deleted with the original, so the new TrainJob cannot keep referring to it.
+func inheritCredentials(ctx context.Context, c *cluster.Client, job *trainer.TrainJob, credentials map[string]string) error {
+	for _, env := range findCredentials(job) {
+		ref := env.ValueFrom.SecretKeyRef
+		secret, err := c.Core.Secrets(c.Namespace).Get(ctx, ref.Name, metav1.GetOptions{})
+		if err != nil {
+			return fmt.Errorf("failed to read %s from the Secret of the earlier run (%v): set it with --env", env.Name, err)
+		}
+
+		value, found := secret.Data[ref.Key]
+		if !found {
+			return fmt.Errorf("secret %q has no key %q for %s: set it with --env", ref.Name, ref.Key, env.Name)
+		}
+
+		credentials[env.Name] = string(value)
+	}
+
+	return nil
+}
