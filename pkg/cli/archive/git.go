@@ -28,7 +28,7 @@ const (
 type checkout struct {
 	// excludeFile is the path of info/exclude, which a worktree or a submodule keeps elsewhere.
 	excludeFile string
-	// tracked holds the files in the index, and their directories.
+	// tracked holds the folded paths of the files in the index, and of their directories.
 	tracked sets.Set[string]
 	// head is the ID of the current commit, or "".
 	head string
@@ -39,10 +39,10 @@ type checkout struct {
 // readCheckout reads the repository whose working tree is root.
 //
 // A repository's configuration can name commands, which git runs when it reads the index or an
-// object, or compares a file. So git sees that configuration only to locate the repository. It
-// reads the rest with an empty common directory, which is where it looks for the configuration and
-// the hooks, and never compares files.
-func readCheckout(ctx context.Context, root string) checkout {
+// object, or compares a file. So git sees that configuration only to locate the repository and
+// to print settings. It reads the rest with an empty common directory, which is where it looks for the
+// configuration and the hooks, and never compares files.
+func readCheckout(ctx context.Context, root string, s spelling) checkout {
 	c := checkout{tracked: sets.New[string](), committed: map[string]string{}}
 	locate := func(args ...string) string {
 		return strings.TrimSuffix(git(ctx, root, nil, append([]string{"rev-parse"}, args...)...), "\n")
@@ -69,7 +69,7 @@ func readCheckout(ctx context.Context, root string) checkout {
 
 	env := []string{"GIT_DIR=" + gitDir, "GIT_COMMON_DIR=" + empty, "GIT_OBJECT_DIRECTORY=" + filepath.Join(commonDir, "objects")}
 	for name := range strings.SplitSeq(git(ctx, root, env, "ls-files", "-z"), "\x00") {
-		insertWithParents(c.tracked, name)
+		insertWithParents(c.tracked, s.fold(name))
 	}
 
 	for line := range strings.SplitSeq(git(ctx, root, env, "ls-tree", "-r", "-z", c.head), "\x00") {
@@ -119,10 +119,21 @@ func git(ctx context.Context, dir string, env []string, args ...string) string {
 	return out.data.String()
 }
 
-// globalExcludeFile returns the path of the user's own ignore rules.
-func globalExcludeFile(ctx context.Context) string {
-	if file := git(ctx, os.TempDir(), nil, "config", "--global", "--includes", "--path", "core.excludesFile"); file != "" {
-		return strings.TrimSpace(file)
+// readSpelling returns the settings of the repository at root, or else the user's.
+func readSpelling(ctx context.Context, root string) spelling {
+	isSet := func(key string) bool { return git(ctx, root, nil, "config", "--bool", key) == "true\n" }
+
+	return spelling{ignoreCase: isSet("core.ignoreCase"), precompose: isSet("core.precomposeUnicode")}
+}
+
+// userExcludeFile returns the path of the user's own ignore rules, which the repository at root can override.
+func userExcludeFile(ctx context.Context, root string) string {
+	if file, isSet := strings.CutSuffix(git(ctx, root, nil, "config", "--path", "core.excludesFile"), "\n"); isSet {
+		if filepath.IsAbs(file) {
+			return file
+		}
+
+		return filepath.Join(root, file)
 	}
 
 	if dir := os.Getenv("XDG_CONFIG_HOME"); dir != "" {

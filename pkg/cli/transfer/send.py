@@ -121,7 +121,7 @@ def fingerprint(path, info):
 def walk_results(source, top, on_error, on_omitted):
     """Is like walk, but omits the unchanged uploads below source. The user may have edited the originals since.
 
-    It also yields whether each path is an upload that has changed.
+    It also yields whether each path was uploaded.
     """
     root = pathlib.Path(os.path.realpath(source))
     uploads = {}  # The source can be inside the directory of a run, or contain several.
@@ -134,8 +134,8 @@ def walk_results(source, top, on_error, on_omitted):
         if stat.S_ISDIR(info.st_mode):
             add_uploads(uploads, root / name)
 
-        uploaded = None if name == "." else uploads.get(root / name)
-        if not uploaded or fingerprint(path, info) not in uploaded:
+        uploaded = uploads.get(root / name)
+        if name == "." or not uploaded or fingerprint(path, info) not in uploaded:
             yield from parents
             yield path, name, info, bool(uploaded)
             parents = []
@@ -187,8 +187,8 @@ def send(directory, source):
     send_message("total", sum(info.st_size for _, _, info, _ in results if stat.S_ISREG(info.st_mode)))
 
     omitted = []
-    for path, name, info, is_changed_upload in walk_results(source, top, report, omitted.append):
-        records = {"TRAINJOB.uploaded": "true"} if is_changed_upload else {}
+    for path, name, info, is_upload in walk_results(source, top, report, omitted.append):
+        records = {"TRAINJOB.uploaded": "true"} if is_upload else {}
         try:
             if is_git(name):
                 send_message("warning", f"{path} was skipped, because it can make git run commands")
