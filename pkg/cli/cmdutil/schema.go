@@ -1,4 +1,4 @@
-package render
+package cmdutil
 
 import (
 	"context"
@@ -13,13 +13,12 @@ import (
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/listtype"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/validation"
-	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/artifacts"
-	"github.com/trainjob/controller/pkg/cli/cluster"
 )
 
 // crdSchema holds the validators that the API server builds from a CRD.
@@ -67,21 +66,24 @@ func lazySchema(kind string) func() (*crdSchema, error) {
 	})
 }
 
-// validateSchema checks a YAML document against the CRD of its kind, as the API server does when
-// the object is created.
-func validateSchema(id cluster.ObjectID, document []byte) error {
-	s, err := crdSchemas[id.Kind]()
+// HasSchema reports whether a kind is one of those that ValidateSchema accepts.
+func HasSchema(kind string) bool { return crdSchemas[kind] != nil }
+
+// ValidateSchema checks a JSON document against the CRD of its kind, as the API server does when an
+// object with the given name is created.
+func ValidateSchema(kind, name string, document []byte) error {
+	s, err := crdSchemas[kind]()
 	if err != nil {
 		return fmt.Errorf("failed to load the CRD: %w", err)
 	}
 
 	var object map[string]any
-	if err := utilyaml.Unmarshal(document, &object); err != nil {
+	if err := utiljson.Unmarshal(document, &object); err != nil {
 		return err
 	}
 
 	delete(object, "status")
-	object["metadata"] = map[string]any{"name": id.Name} // The rules can read only the name, which may be generated.
+	object["metadata"] = map[string]any{"name": name} // The rules can read only the name, which may be generated.
 	defaulting.PruneNonNullableNullsWithoutDefaults(object, s.structural)
 	defaulting.Default(object, s.structural)
 

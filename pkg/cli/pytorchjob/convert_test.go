@@ -25,6 +25,11 @@ func replicas(masterPod, workerPod string) string {
 // uniform returns pytorchReplicaSpecs in which all replicas have the same pod.
 func uniform(pod string) string { return replicas(pod, pod) }
 
+// only returns pytorchReplicaSpecs with one replica type.
+func only(replicaType string, count int, pod string) string {
+	return fmt.Sprintf(`pytorchReplicaSpecs: {%s: {replicas: %d, template: {spec: %s}}}`, replicaType, count, pod)
+}
+
 // withContainer returns uniform replicas whose container has the given fields.
 func withContainer(fields string) string {
 	return uniform(`{containers: [{name: pytorch, image: x, ` + fields + `}]}`)
@@ -165,7 +170,9 @@ func TestHostnames(t *testing.T) {
 		"${HOST:-bert-master-0}":              "${HOST:-bert-node-0-0.bert}",
 		"albert-master-0 my-bert-worker-0":    "albert-master-0 my-bert-worker-0",
 		"tcp://bert-master-0/bert-master-0":   "tcp://bert-node-0-0.bert/bert-master-0",
-		"bert-worker-$i":                      "bert-worker-$i",
+		"bert-worker-logs bert-master":        "bert-worker-logs bert-master",
+		"bert-worker-$i-0.bert":               "bert-worker-$i-0.bert",
+		"${JOB}-master-0-0.${JOB}":            "${JOB}-master-0-0.${JOB}",
 	} {
 		got := mustConvert(t, manifest(withContainer(fmt.Sprintf("args: [%q]", argument)))).Job.Spec.Trainer.Args[0]
 		if got != want {
@@ -184,13 +191,13 @@ func TestBackoffLimit(t *testing.T) {
 }
 
 func TestGenerateName(t *testing.T) {
-	text := strings.Replace(manifest(withContainer(`workingDir: /src, args: ["$(JOB)-worker-1"]`)), "name: bert", "generateName: bert-", 1)
+	text := strings.Replace(manifest(withContainer(`workingDir: /src, args: [bert-worker-1]`)), "name: bert", "generateName: bert-", 1)
 	result := mustConvert(t, text)
-	want := trainer.RuntimeRef{Name: "bert", Kind: new(trainer.TrainingRuntimeKind)}
-	if job := result.Job; job.GenerateName != "bert-" || result.Runtime.Name != "bert" || !cmp.Equal(want, job.Spec.RuntimeRef) {
-		t.Errorf("got TrainJob %+v and runtime %q, want the prefix bert- and the runtime bert", job, result.Runtime.Name)
+	want := trainer.RuntimeRef{Name: result.Runtime.Name, Kind: new(trainer.TrainingRuntimeKind)}
+	if job := result.Job; job.GenerateName != "bert-" || !strings.HasPrefix(want.Name, "bert-") || !cmp.Equal(want, job.Spec.RuntimeRef) {
+		t.Errorf("got TrainJob %+v and runtime %q, want the prefix bert- for both", job, want.Name)
 	}
-	if got := result.Job.Spec.Trainer.Args[0]; got != "$(JOB)-worker-1" {
+	if got := result.Job.Spec.Trainer.Args[0]; got != "bert-worker-1" {
 		t.Errorf("got argument %q, want it unchanged", got)
 	}
 }
@@ -200,21 +207,17 @@ func TestWarnings(t *testing.T) {
 	plain := uniform(plainPod)
 	// Each key is the start of a warning.
 	for want, spec := range map[string]string{
-		container + ".args[0]: if bert-worker is part of a host name":  withContainer(`args: [bert-worker-$i]`),
-		container + ".args[0]: if this computes a host name":           withContainer(`args: ["${JOB}-master-0"]`),
-		container + ".args[0]: reads the pod's name":                   withContainer(`args: ["${HOSTNAME##*-}"]`),
-		container + ".args[0]: overrides torchrun's rendezvous":        withContainer(`args: [--rdzv_backend=etcd]`),
-		container + ".env[0]: the container gets the TrainJob's value": withContainer(`env: [{name: PET_NNODES, value: "9"}]`),
-		container + ".env[0]: A is set more than once":                 withContainer(`env: [{name: A, value: a}, {name: A, value: b}]`),
-		container + ".env[0].valueFrom.fieldRef.fieldPath: the pods no longer get the label training.kubeflow.org/replica-index": withContainer(
-			`env: [{name: A, valueFrom: {fieldRef: {fieldPath: "metadata.labels['training.kubeflow.org/replica-index']"}}}]`),
+		container + ".args[0]: if bert-worker is part of a host name":         withContainer(`args: [bert-worker]`),
+		container + ".args[0]: reads the pod's name":                          withContainer(`args: ["echo $HOSTNAME | tee log"]`),
+		container + ".args[0]: overrides torchrun's rendezvous":               withContainer(`args: [--rdzv_backend=etcd]`),
+		container + ".env[0]: the container gets the TrainJob's value":        withContainer(`env: [{name: PET_NNODES, value: "9"}]`),
 		"spec.pytorchReplicaSpecs.Master.template: MASTER_PORT is still 1234": withContainer(`ports: [{name: pytorchjob-port, containerPort: 1234}]`),
 		"spec.pytorchReplicaSpecs: replicas with restartPolicy Never":         strings.Replace(plain, "Master: {", "Master: {restartPolicy: Never, ", 1),
-		"spec.elasticPolicy: minReplicas and maxReplicas now default to 3":    plain + `, elasticPolicy: {}`,
+		"spec.runPolicy.cleanPodPolicy: the TrainJob completes when all pods": plain,
 		"spec.runPolicy.cleanPodPolicy: finished pods remain":                 plain + `, runPolicy: {cleanPodPolicy: All}`,
-		"spec.runPolicy.schedulingPolicy: the pods are not gang-scheduled":    plain + `, runPolicy: {schedulingPolicy: {minAvailable: 3}}`,
-		"spec.runPolicy.schedulingPolicy: uses coscheduling":                  plain + `, runPolicy: {schedulingPolicy: {scheduleTimeoutSeconds: 9}}`,
-		"spec.runPolicy.schedulingPolicy.minAvailable: no pod starts":         plain + `, runPolicy: {schedulingPolicy: {queue: q, minAvailable: 1}}`,
+		"spec.runPolicy.schedulingPolicy: the pods are not gang-scheduled":    `runPolicy: {schedulingPolicy: {minAvailable: 1}}, ` + only("Master", 1, plainPod),
+		"spec.runPolicy.schedulingPolicy.minAvailable: the pods now start once 2": plain +
+			`, elasticPolicy: {minReplicas: 2, maxReplicas: 3}, runPolicy: {schedulingPolicy: {queue: q}}`,
 		"spec.pytorchReplicaSpecs.Master.template.metadata.annotations[a.io/pytorch]: no longer applies": strings.ReplaceAll(
 			plain, "template: {", "template: {metadata: {annotations: {a.io/pytorch: x}}, "),
 		"in the TrainJob, spec.runtimeRef.name: the pods of replicatedJob node do not use the cluster's DNS": uniform(
@@ -246,10 +249,16 @@ func TestErrors(t *testing.T) {
 		specs + ".Worker.template: Forbidden":                                       manifest(different + `, runPolicy: {schedulingPolicy: {queue: q}}`),
 		specs + ".Master.template.spec.containers[pytorch].image: Required":         manifest(uniform(`{containers: [{name: pytorch}]}`)),
 		`spec.nprocPerNode: Invalid value: "gpu"`:                                   manifest(plain + `, nprocPerNode: gpu`),
-		"spec.elasticPolicy: Invalid value: 3":                                      manifest(plain + `, elasticPolicy: {maxReplicas: 2}`),
-		"spec.elasticPolicy.standalone: Invalid value":                              manifest(plain + `, elasticPolicy: {standalone: true}`),
-		"spec.runPolicy.managedBy: Invalid value":                                   manifest(plain + `, runPolicy: {managedBy: example.com/other}`),
-		"in the TrainJob, metadata.name: Invalid value":                             strings.Replace(manifest(plain), "bert", strings.Repeat("a", 55), 1),
+		"spec.elasticPolicy.maxReplicas: Required value: only 2 of the 3":           manifest(plain + `, elasticPolicy: {}`),
+		`spec.runPolicy.cleanPodPolicy: Invalid value: "running"`:                   manifest(plain + `, runPolicy: {cleanPodPolicy: running}`),
+		"spec.runPolicy.schedulingPolicy: Forbidden: the pods name no":              manifest(plain + `, runPolicy: {schedulingPolicy: {minAvailable: 3}}`),
+		"spec.runPolicy.schedulingPolicy: Forbidden":                                manifest(plain + `, runPolicy: {schedulingPolicy: {scheduleTimeoutSeconds: 9}}`),
+		"spec.runPolicy.schedulingPolicy.minAvailable: Invalid value: 1": manifest(
+			plain + `, runPolicy: {schedulingPolicy: {queue: q, minAvailable: 1}}`),
+		"spec.elasticPolicy: Invalid value: 3":          manifest(plain + `, elasticPolicy: {maxReplicas: 2}`),
+		"spec.elasticPolicy.standalone: Invalid value":  manifest(plain + `, elasticPolicy: {standalone: true}`),
+		"spec.runPolicy.managedBy: Invalid value":       manifest(plain + `, runPolicy: {managedBy: example.com/other}`),
+		"in the TrainJob, metadata.name: Invalid value": strings.Replace(manifest(plain), "bert", strings.Repeat("a", 55), 1),
 	} {
 		if _, err := convertYAML(t, text); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("got error %v, want one that starts with %q", err, want)

@@ -5,6 +5,7 @@
 // they become its training pods. If the Master and Worker templates differ, they become two
 // replicated jobs, and the runtime sets torchrun's environment variables itself.
 //
-// Nothing is dropped silently. A setting that cannot be expressed is an error, and a change in
-// behavior is a warning.
+// The result behaves as the PyTorchJob does under Training Operator v1.9. A setting that cannot be
+// translated is an error if the TrainJob would have a wrong result or never finish. Any other change
+// in behavior is a warning.
 package pytorchjob

@@ -1,7 +1,6 @@
 package pytorchjob
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,11 +32,19 @@ func (c *converter) convertEnv(group *podGroup) {
 		reserved = elasticEnv
 	}
 
+	pod := &group.template.Spec
+	for i, container := range pod.InitContainers {
+		path := group.path.Child("spec", "initContainers").Index(i).Child("env")
+		for j := range container.Env {
+			c.convertEnvSource(group, &container.Env[j], path.Index(j))
+		}
+	}
+
 	var sidecars []string
-	for i := range group.template.Spec.Containers {
-		container := &group.template.Spec.Containers[i]
+	for i := range pod.Containers {
+		container := &pod.Containers[i]
 		path := group.path.Child("spec", "containers").Index(i).Child("env")
-		container.Env = c.mergeEnv(c.operatorEnv(), container.Env, reserved, path)
+		container.Env = c.mergeEnv(group, container.Env, reserved, path)
 		if container.Name != trainer.ContainerNode {
 			sidecars = append(sidecars, container.Name)
 		}
@@ -50,29 +57,49 @@ func (c *converter) convertEnv(group *podGroup) {
 	}
 }
 
-// mergeEnv returns the added variables, followed by the container's own variables that are neither
-// added nor reserved.
-func (c *converter) mergeEnv(added, own []corev1.EnvVar, reserved []string, path *field.Path) []corev1.EnvVar {
-	merged := added
+// mergeEnv returns Training Operator's variables, followed by those of the container's own that
+// they, the reserved ones or a later entry do not override.
+func (c *converter) mergeEnv(group *podGroup, own []corev1.EnvVar, reserved []string, path *field.Path) []corev1.EnvVar {
+	added := c.operatorEnv()
 	overridden := sets.New(reserved...)
 	for _, env := range added {
 		overridden.Insert(env.Name)
 	}
 
+	merged := slices.Clone(added)
 	for i, env := range own {
+		later := own[i+1:]
+		isRepeated := slices.ContainsFunc(later, func(other corev1.EnvVar) bool { return other.Name == env.Name })
+
 		switch {
 		case slices.Contains(added, env):
-			continue
+		case !isRepeated && !overridden.Has(env.Name):
+			c.convertEnvSource(group, &env, path.Index(i))
+			merged = append(merged, env)
+		case isReferenced(env.Name, later):
+			// A TrainJob has each variable once, so the reference would get another value, or none.
+			c.forbid(path.Index(i), "a later variable refers to this value of %s, which is then overridden; "+
+				"give this entry another name, and use that name in the reference", env.Name)
 		case overridden.Has(env.Name):
 			c.warn(path.Index(i), "the container gets the TrainJob's value of %s instead of this one", env.Name)
-		case slices.ContainsFunc(own[i+1:], func(later corev1.EnvVar) bool { return later.Name == env.Name }):
-			c.warn(path.Index(i), "%s is set more than once, and references to it no longer get this value", env.Name)
-		default:
-			merged = append(merged, env)
 		}
 	}
 
 	return merged
+}
+
+// isReferenced reports whether one of the later variables refers to a variable before it is set again.
+func isReferenced(name string, later []corev1.EnvVar) bool {
+	for _, env := range later {
+		if strings.Contains(env.Value, "$("+name+")") {
+			return true
+		}
+		if env.Name == name {
+			break
+		}
+	}
+
+	return false
 }
 
 // operatorEnv returns the environment variables that Training Operator sets and the controller does not.
@@ -120,7 +147,7 @@ func (c *converter) operatorEnv() []corev1.EnvVar {
 // controller does not set them. indexAnnotation is the pod annotation that holds the index.
 func (c *converter) rendezvousEnv(indexAnnotation string) []corev1.EnvVar {
 	fromAnnotation := func(key string) *corev1.EnvVarSource {
-		return &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: fmt.Sprintf("metadata.annotations['%s']", key)}}
+		return &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: annotationPath(key)}}
 	}
 	return []corev1.EnvVar{
 		{Name: "JOBSET_NAME", ValueFrom: fromAnnotation(jobset.JobSetNameKey)},

@@ -2,30 +2,24 @@ package pytorchjob
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 
-	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
-	"github.com/trainjob/controller/pkg/render/gang"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/validation"
 )
 
 // defaultBackoffLimit replaces the unlimited retries of a PyTorchJob without a backoff limit. It is
 // the default of a Job.
 const defaultBackoffLimit = 6
-
-const volcanoScheduler = "volcano"
 
 var (
 	runPolicyPath = field.NewPath("spec", "runPolicy")
@@ -44,8 +38,13 @@ func (c *converter) convertRunPolicy() {
 		c.warn(runPolicyPath.Child("activeDeadlineSeconds"),
 			"the TrainJob can now run out of time while it is suspended or queued, unless the controller has --active-deadline-from=resume")
 	}
-	if policy.CleanPodPolicy == "All" {
-		c.warn(runPolicyPath.Child("cleanPodPolicy"), "finished pods remain until the TrainJob is deleted; set ttlSecondsAfterFinished")
+
+	switch policy.CleanPodPolicy {
+	case "", cleanNone, cleanRunning:
+	case cleanAll:
+		c.warn(cleanPodPolicyPath, "finished pods remain until the TrainJob is deleted; set ttlSecondsAfterFinished")
+	default:
+		c.reject(cleanPodPolicyPath, policy.CleanPodPolicy, "must be None, Running or All")
 	}
 
 	switch policy.ManagedBy {
@@ -97,76 +96,13 @@ func (c *converter) convertRestartPolicy() {
 	c.Job.Spec.BackoffLimit = limit
 }
 
-// convertScheduling configures gang scheduling. A flag of Training Operator selects the gang
-// scheduler, so it is inferred from the fields that only one scheduler reads.
-func (c *converter) convertScheduling() {
-	policy := c.source.Spec.RunPolicy.SchedulingPolicy
-	path := runPolicyPath.Child("schedulingPolicy")
-	c.convertPriorityClass(policy.PriorityClass, path.Child("priorityClass"))
-
-	pod := &c.groups[0].template.Spec
-	var source trainer.PodGroupPolicySource
-	switch {
-	case policy.Queue != "" && cmp.Or(pod.SchedulerName, volcanoScheduler) != volcanoScheduler:
-		c.reject(path.Child("queue"), policy.Queue, "requires Volcano, but the pods use scheduler %s; remove the field", pod.SchedulerName)
-		return
-	case policy.Queue != "" || pod.SchedulerName == volcanoScheduler:
-		source.Volcano = &trainer.VolcanoPodGroupPolicySource{}
-		pod.SchedulerName = volcanoScheduler
-		if policy.Queue != "" {
-			c.Runtime.Spec.Template.Annotations = map[string]string{gang.VolcanoQueueAnnotation: policy.Queue}
-		}
-		if policy.ScheduleTimeoutSeconds != nil {
-			c.warn(path.Child("scheduleTimeoutSeconds"), "the pods wait for Volcano without a timeout")
-		}
-	case policy.ScheduleTimeoutSeconds != nil || strings.Contains(pod.SchedulerName, "scheduler-plugins"):
-		source.Coscheduling = &trainer.CoschedulingPodGroupPolicySource{ScheduleTimeoutSeconds: policy.ScheduleTimeoutSeconds}
-		if pod.SchedulerName == "" {
-			c.warn(path, "uses coscheduling; if it runs as a second scheduler, set schedulerName in the runtime")
-		}
-	default:
-		if policy.MinAvailable != nil || len(policy.MinResources) > 0 {
-			c.warn(path, "the pods are not gang-scheduled, because no scheduler is named; "+
-				"set schedulerName to volcano or scheduler-plugins-scheduler, and convert again")
-		} else if c.nodes > 1 && !trainjob.IsQueued(c.Job) {
-			c.warn(path, "if your cluster gang-schedules every PyTorchJob, some pods can now start and hold resources while others wait; "+
-				"configure gang scheduling in the runtime")
-		}
-		return
+// nodeRange returns the smallest and the largest number of pods that can train together.
+func (c *converter) nodeRange() (minNodes, maxNodes int32) {
+	policy := c.source.Spec.ElasticPolicy
+	if policy == nil {
+		return c.nodes, c.nodes
 	}
-
-	if !c.isUniform() {
-		c.errs = append(c.errs, field.Forbidden(c.groups[1].path,
-			"may not differ from the Master with gang scheduling; "+podTemplateHint))
-	}
-
-	c.Runtime.Spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: source}
-	if ptr.Deref(policy.MinAvailable, c.nodes) != c.nodes || c.source.Spec.ElasticPolicy != nil {
-		c.warn(path.Child("minAvailable"), "no pod starts until all of them fit, or minReplicas with an elastic policy")
-	}
-	if len(policy.MinResources) > 0 {
-		c.warn(path.Child("minResources"), "the gang now waits for the resources that its pods request instead")
-	}
-}
-
-// convertPriorityClass moves the gang's priority class to the pods, because a TrainJob's gang has
-// the priority of its pods.
-func (c *converter) convertPriorityClass(class string, path *field.Path) {
-	if class == "" {
-		return
-	}
-
-	for _, group := range c.groups {
-		switch own := group.template.Spec.PriorityClassName; own {
-		case class:
-			continue
-		case "":
-			group.template.Spec.PriorityClassName = class
-			c.warn(path, "the pods now also have this priority, so they can preempt other pods")
-		default:
-			c.reject(path, class, "must match the pods' priorityClassName %s, because a gang has the priority of its pods", own)
-		}
-	}
+	return *cmp.Or(policy.MinReplicas, policy.MaxReplicas, &c.nodes), *cmp.Or(policy.MaxReplicas, policy.MinReplicas, &c.nodes)
 }
 
 func (c *converter) convertElasticPolicy() {
@@ -175,8 +111,7 @@ func (c *converter) convertElasticPolicy() {
 		return
 	}
 
-	minNodes := *cmp.Or(policy.MinReplicas, policy.MaxReplicas, &c.nodes)
-	maxNodes := *cmp.Or(policy.MaxReplicas, policy.MinReplicas, &c.nodes)
+	minNodes, maxNodes := c.nodeRange()
 	if minNodes < 1 || c.nodes < minNodes || c.nodes > maxNodes {
 		c.reject(elasticPath, c.nodes, "the number of replicas must be between minReplicas (%d) and maxReplicas (%d), which must be positive",
 			minNodes, maxNodes)
@@ -191,8 +126,10 @@ func (c *converter) convertElasticPolicy() {
 	if policy.Standalone {
 		c.reject(elasticPath.Child("standalone"), true, "is not supported; remove elasticPolicy and pass --standalone to torchrun")
 	}
-	if c.hasMaster && policy.MinReplicas == nil && policy.MaxReplicas == nil {
-		c.warn(elasticPath, "minReplicas and maxReplicas now default to %d, which includes the Master, so the world size grows", c.nodes)
+	if c.hasMasterAndWorkers() && policy.MinReplicas == nil && policy.MaxReplicas == nil {
+		c.errs = append(c.errs, field.Required(elasticPath.Child("maxReplicas"), fmt.Sprintf(
+			"only %d of the %d replicas train, because the default omits the Master; set it to %[2]d, or remove the Master",
+			c.nodes-1, c.nodes)))
 	}
 	if policy.MaxRestarts == nil {
 		c.warn(elasticPath.Child("maxRestarts"), "torchrun now restarts failed workers up to %d times instead of exiting", *elastic.MaxRestarts)

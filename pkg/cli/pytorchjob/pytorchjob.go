@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
@@ -11,6 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"sigs.k8s.io/json"
+
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // The API of Training Operator v1.
@@ -92,8 +95,12 @@ func decode(data []byte) (*pyTorchJob, error) {
 			typeMeta.Kind, typeMeta.APIVersion, Kind, Group, Version)
 	}
 
+	if err := untrusted.Check[pyTorchJob](data); err != nil {
+		return nil, err
+	}
+
 	job := &pyTorchJob{}
-	unknownFields, err := json.UnmarshalStrict(data, job)
+	strictErrs, err := json.UnmarshalStrict(data, job)
 	if err != nil {
 		if quantityErr := findInvalidQuantities(data); quantityErr != nil {
 			return nil, quantityErr
@@ -101,11 +108,13 @@ func decode(data []byte) (*pyTorchJob, error) {
 		return nil, err
 	}
 
-	for i, err := range unknownFields {
-		unknownFields[i] = fmt.Errorf("%w: it is not in the API of Training Operator v1.9, so move or remove it", err)
+	for i, err := range strictErrs {
+		if strings.HasPrefix(err.Error(), "unknown field") {
+			strictErrs[i] = fmt.Errorf("%w: it is not in the API of Training Operator v1.9, so move or remove it", err)
+		}
 	}
 
-	return job, errors.Join(unknownFields...)
+	return job, errors.Join(strictErrs...)
 }
 
 var quantityPathRegexp = regexp.MustCompile(`\.(limits|requests|minResources)\.|\.sizeLimit$`)
@@ -120,7 +129,10 @@ func findInvalidQuantities(data []byte) error {
 
 	var errs field.ErrorList
 	rewriteStrings(object["spec"], "spec", field.NewPath("spec"), func(_, value string, path *field.Path) string {
-		if _, err := resource.ParseQuantity(value); err != nil && quantityPathRegexp.MatchString(path.String()) {
+		if !quantityPathRegexp.MatchString(path.String()) {
+			return value
+		}
+		if _, err := resource.ParseQuantity(value); err != nil {
 			errs = append(errs, field.Invalid(path, value, "must be a quantity, such as 2 or 16Gi; substitute any placeholders first"))
 		}
 		return value

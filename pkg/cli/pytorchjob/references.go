@@ -15,12 +15,16 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
+// computedIndex matches the start of an index that a program computes, as in job-worker-$i,
+// job-worker-{i}, job-worker-%d or "job-worker-" + i.
+const computedIndex = `[${%"'` + "`" + `]|$`
+
 var (
-	// operatorLabelRegexp matches the labels that Training Operator and its predecessor set on pods.
-	operatorLabelRegexp  = regexp.MustCompile(`training\.kubeflow\.org/[a-z-]+|pytorch[-_](job[-_]name|replica-(type|index))`)
 	rendezvousFlagRegexp = regexp.MustCompile(`--rdzv[-_](endpoint|backend)`)
 	// computedHostRegexp matches a replica's name that starts with a variable, as in ${JOB}-master-0.
-	computedHostRegexp = regexp.MustCompile(`([})]|\$\w+)-(master|worker)-`)
+	computedHostRegexp = regexp.MustCompile(`([})]|\$\w+)-(master|worker)-(\d+\b|` + computedIndex + `)`)
+	// convertedHostRegexp matches the end of a host name in a TrainJob that keeps both templates.
+	convertedHostRegexp = regexp.MustCompile(`-(master|worker)-[^\s.,]+-0\.`)
 	// ownNameRegexp matches the usual ways in which a pod reads its own name.
 	ownNameRegexp = regexp.MustCompile(`\$[{(]?HOSTNAME|\$\(hostname\b|^metadata\.name$`)
 )
@@ -37,21 +41,17 @@ func (c *converter) hostname(job string, index int) string {
 }
 
 // convertReferences updates the references to Training Operator's names in a group's template, and
-// warns about those that it cannot update.
+// reports those that it cannot update.
 func (c *converter) convertReferences(group *podGroup) {
-	// The first group is the text before the name, and excludes a directory. The last is empty if
-	// the index is computed, as in job-worker-$i.
-	replicaRegexp := regexp.MustCompile(`(^|[^a-z0-9/-]|:-|//)` + regexp.QuoteMeta(c.source.Name) + `-(master|worker)\b(?:-(\d+)\b)?`)
+	ownName := newOwnNameUses(&group.template.Spec)
+	replicaRegexp := newReplicaRegexp(c.source.Name)
+
 	content := rewriteStrings(toUnstructured(&group.template), "", group.path, func(key, value string, path *field.Path) string {
-		if label := operatorLabelRegexp.FindString(value); label != "" {
-			c.warn(path, "the pods no longer get the label %s; use JobSet's labels or the environment variable PET_NODE_RANK", label)
+		// convertFieldRef handles a field path, and the template's own metadata selects nothing.
+		if key != "fieldPath" && !strings.HasPrefix(path.String(), group.path.Child("metadata").String()) {
+			c.rejectOperatorLabel(group, value, path)
 		}
-		if ownNameRegexp.MatchString(value) {
-			c.warn(path, "reads the pod's name, which has another format now; use PET_NODE_RANK if you derive a rank from it")
-		}
-		if computedHostRegexp.MatchString(value) {
-			c.warn(path, "if this computes a host name, update it: pod 0 is now %s", c.hostname("NAME", 0))
-		}
+		c.checkOwnName(ownName, key, value, path)
 		if rendezvousFlagRegexp.MatchString(value) {
 			c.warn(path, "overrides torchrun's rendezvous, which the TrainJob configures and which might not find its host; "+
 				"remove the --rdzv flags")
@@ -63,6 +63,9 @@ func (c *converter) convertReferences(group *podGroup) {
 				return trainer.ContainerNode
 			}
 		case "command", "args", "value", "host":
+			if name := computedHostRegexp.FindString(convertedHostRegexp.ReplaceAllString(value, " ")); name != "" {
+				c.rejectComputedHost(name, path)
+			}
 			if c.source.Name == "" {
 				return value // A generated name cannot appear in the template.
 			}
@@ -80,15 +83,29 @@ func (c *converter) convertReferences(group *podGroup) {
 	}
 }
 
+// newReplicaRegexp returns a pattern for the names of a PyTorchJob's replicas. Its groups are the
+// text before the name, which excludes a directory, the replica type, the index, and the start of a
+// computed index. The last two are empty if the name has no index, or is already a TrainJob's.
+func newReplicaRegexp(job string) *regexp.Regexp {
+	return regexp.MustCompile(`(^|[^a-z0-9/-]|:-|//)` + regexp.QuoteMeta(job) +
+		`-(master|worker)\b(?:-[^\s.,]+-0\.|-(\d+)\b|(-(?:` + computedIndex + `)))?`)
+}
+
 // convertHostname returns the replacement for a match of a replica's name.
 func (c *converter) convertHostname(match []string, path *field.Path) string {
 	text := match[0]
 	prefix := match[1]
 	replicaType := match[2]
+	name := strings.TrimPrefix(text, prefix)
+
+	if isComputed := match[4] != ""; isComputed {
+		c.rejectComputedHost(name, path)
+		return text
+	}
 
 	index, err := strconv.Atoi(match[3])
 	if err != nil {
-		c.warn(path, "if %s is part of a host name, update it: pod 1 is now %s", strings.TrimPrefix(text, prefix), c.hostname(c.source.Name, 1))
+		c.warn(path, "if %s is part of a host name, check it: pod 1 is now %s", name, c.hostname(c.source.Name, 1))
 		return text
 	}
 
@@ -97,8 +114,113 @@ func (c *converter) convertHostname(match []string, path *field.Path) string {
 	}
 
 	hostname := c.hostname(c.source.Name, index)
-	c.warn(path, "replaced the host name %s with %s", strings.TrimPrefix(text, prefix), hostname)
+	c.warn(path, "replaced the host name %s with %s", name, hostname)
 	return prefix + hostname
+}
+
+// rejectComputedHost rejects a host name that would not resolve. Scripts usually wait until it does.
+func (c *converter) rejectComputedHost(name string, path *field.Path) {
+	c.reject(path, name, "computes a host name that no longer exists; use the new names: pod 0 is %s, and pod 1 is %s",
+		c.hostname("NAME", 0), c.hostname("NAME", 1))
+}
+
+// ownNameUses holds the patterns for the uses of a pod's name that depend on its format.
+type ownNameUses struct {
+	// parsed matches a script that takes the name apart or compares it, as in ${HOSTNAME##*-}.
+	parsed *regexp.Regexp
+	// inSubPath matches a reference to the name in a subPathExpr.
+	inSubPath *regexp.Regexp
+}
+
+func newOwnNameUses(pod *corev1.PodSpec) ownNameUses {
+	variables := []string{"HOSTNAME"}
+	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
+		for _, env := range container.Env {
+			if source := env.ValueFrom; source != nil && source.FieldRef != nil && source.FieldRef.FieldPath == "metadata.name" {
+				variables = append(variables, regexp.QuoteMeta(env.Name))
+			}
+		}
+	}
+
+	variable := `(` + strings.Join(variables, "|") + `)`
+	name := `(\$[{(]?` + variable + `\b[})]?|\$\(hostname( -\w)?\)|\bhostname( -\w)?)"?`
+	return ownNameUses{
+		parsed: regexp.MustCompile(`\$\{` + variable + `([#%/]|: ?[\d(]|: -)|` +
+			name + ` *(\| *(awk|cut|grep|rev|sed|tr)\b| (==?|!=|=~) )|\bcase +"?` + name),
+		inSubPath: regexp.MustCompile(`\$\(` + variable + `\)`),
+	}
+}
+
+// checkOwnName reports a pod's use of its own name. A replica's name includes its type and index,
+// and stays the same after a restart. The name of a Job's pod has a random suffix.
+func (c *converter) checkOwnName(uses ownNameUses, key, value string, path *field.Path) {
+	switch {
+	case key == "subPathExpr" && uses.inSubPath.MatchString(value):
+		c.reject(path, value, "the pod's name now changes on every restart, so the pod would lose its files; use $(PET_NODE_RANK)")
+	case uses.parsed.MatchString(value):
+		c.reject(path, uses.parsed.FindString(value), "depends on the format of the pod's name, which changes; "+
+			"use PET_NODE_RANK, which is 0 in the Master, or JOB_COMPLETION_INDEX in an elastic TrainJob")
+	case ownNameRegexp.MatchString(value):
+		c.warn(path, "reads the pod's name, which has another format now; use PET_NODE_RANK if you derive a rank from it")
+	}
+}
+
+// convertContainerAnnotations updates the annotations whose key names the training container. The
+// API server rejects a pod whose AppArmor annotation names a missing container.
+func (c *converter) convertContainerAnnotations(group *podGroup) {
+	annotations := group.template.Annotations
+	for _, key := range slices.Sorted(maps.Keys(annotations)) {
+		prefix, hasName := strings.CutSuffix(key, mainContainer)
+		if !hasName {
+			continue
+		}
+
+		isSecurityProfile := strings.HasPrefix(prefix, "container.") && strings.HasSuffix(prefix, ".kubernetes.io/")
+		switch {
+		case isSecurityProfile || strings.HasSuffix(prefix, "/container."):
+			annotations[prefix+trainer.ContainerNode] = annotations[key]
+			delete(annotations, key)
+		case strings.HasSuffix(prefix, "/") || strings.HasSuffix(prefix, "."):
+			c.warn(group.path.Child("metadata", "annotations").Key(key),
+				"no longer applies to the training container; replace %s with %s in the key", mainContainer, trainer.ContainerNode)
+		}
+	}
+}
+
+// CheckCompanion returns an error for each field of another object, such as a Service, a
+// NetworkPolicy or a ConfigMap with a script, that would no longer find the pods of the converted
+// PyTorchJobs with the given names.
+func CheckCompanion(object map[string]any, jobs []string) error {
+	var replicaRegexps []*regexp.Regexp
+	for _, job := range jobs {
+		if job != "" { // A generated name cannot appear in another object.
+			replicaRegexps = append(replicaRegexps, newReplicaRegexp(job))
+		}
+	}
+
+	var errs field.ErrorList
+	check := func(_, value string, path *field.Path) string {
+		if label := operatorLabelRegexp.FindString(value); label != "" {
+			errs = append(errs, field.Invalid(path, label, missingLabelMessage))
+		}
+		for _, pattern := range replicaRegexps {
+			for _, match := range pattern.FindAllStringSubmatch(value, -1) {
+				if hasIndex := match[3] != "" || match[4] != ""; hasIndex {
+					errs = append(errs, field.Invalid(path, strings.TrimPrefix(match[0], match[1]),
+						"this host name no longer exists; use the environment variable MASTER_ADDR, or a pod's new name"))
+				}
+			}
+		}
+		return value
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(object)) {
+		if key != "metadata" && key != "status" {
+			rewriteStrings(object[key], key, field.NewPath(key), check)
+		}
+	}
+
+	return joinErrors("", errs)
 }
 
 // rewriteStrings replaces each string in an unstructured value with the result of rewrite. key is

@@ -25,6 +25,9 @@ const (
 
 const sharedMemoryPath = "/dev/shm"
 
+// maxTrainerItems is the CRD's limit for the command, args and env of spec.trainer. A runtime has none.
+const maxTrainerItems = 128
+
 // loadBundledRuntime returns a new copy of the bundled runtime for a PyTorchJob.
 func loadBundledRuntime(source *pyTorchJob) (*trainer.TrainingRuntime, error) {
 	name := staticRuntime
@@ -52,13 +55,17 @@ func (c *converter) moveSettingsToTrainJob() {
 	node := c.groups[0].node()
 	settings := c.Job.Spec.Trainer
 	settings.Image = new(node.Image)
-	settings.Command = node.Command
-	settings.Args = node.Args
-	settings.Env = node.Env
 
-	node.Command = nil
-	node.Args = nil
-	node.Env = nil
+	if len(node.Command) <= maxTrainerItems && len(node.Args) <= maxTrainerItems {
+		settings.Command = node.Command
+		settings.Args = node.Args
+		node.Command = nil
+		node.Args = nil
+	}
+	if len(node.Env) <= maxTrainerItems {
+		settings.Env = node.Env
+		node.Env = nil
+	}
 
 	if len(node.Resources.Claims) == 0 && len(node.Resources.Requests)+len(node.Resources.Limits) > 0 {
 		settings.ResourcesPerNode = new(node.Resources)
@@ -159,7 +166,7 @@ func (c *converter) useSharedRuntimeIfPossible() {
 	group := c.groups[0]
 	node := corev1.Container{Name: trainer.ContainerNode, Image: group.node().Image}
 	empty := corev1.PodTemplateSpec{Spec: corev1.PodSpec{Containers: []corev1.Container{node}}}
-	hasPolicy := c.source.Spec.ElasticPolicy != nil || c.Runtime.Spec.PodGroupPolicy != nil
+	hasPolicy := c.source.Spec.ElasticPolicy != nil || c.Runtime.Spec.PodGroupPolicy != nil || c.completesWithMaster()
 	if !c.isUniform() || hasPolicy || !equality.Semantic.DeepEqual(group.template, empty) {
 		return
 	}

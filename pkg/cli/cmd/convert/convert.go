@@ -2,9 +2,12 @@ package convert
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"sigs.k8s.io/yaml"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/cmdutil"
 	"github.com/trainjob/controller/pkg/cli/pytorchjob"
 	"github.com/trainjob/controller/pkg/util/untrusted"
@@ -59,8 +62,11 @@ it and prints no objects. Objects of other API groups in the files are printed u
 			if err := errors.Join(errs...); err != nil {
 				return err
 			}
-			if !c.found {
+			if len(c.converted) == 0 {
 				return fmt.Errorf("no PyTorchJob found in %s", strings.Join(files, ", "))
+			}
+			if err := c.checkCompanions(); err != nil {
+				return err
 			}
 
 			_, err := c.out.WriteTo(o.Out)
@@ -80,8 +86,16 @@ type conversion struct {
 	*cmdutil.Options
 	settings pytorchjob.Options
 	out      bytes.Buffer
-	// found reports whether any PyTorchJob was converted.
-	found bool
+	// converted holds the names of the converted PyTorchJobs. A generated name is "".
+	converted []string
+	// companions are the objects of other API groups.
+	companions []companion
+}
+
+// companion is an object that is printed unchanged.
+type companion struct {
+	source string
+	object *unstructured.Unstructured
 }
 
 // addFromCluster converts a PyTorchJob in the cluster. arg is NAME, or TYPE/NAME as printed by
@@ -110,57 +124,90 @@ func (c *conversion) addFromCluster(ctx context.Context, arg string) error {
 		return err
 	}
 
-	return c.addObject(pytorchjob.Kind+" "+name, object)
+	document, err := object.MarshalJSON()
+	if err != nil {
+		return err
+	}
+
+	return c.addPyTorchJob(pytorchjob.Kind+" "+name, document)
 }
 
-// addDocument converts a YAML document, which can be empty or a List.
+// addDocument converts a JSON object from a file, or prints it if it belongs to another API group.
 func (c *conversion) addDocument(source string, document []byte) error {
-	data, err := yaml.YAMLToJSONStrict(document)
-	if err != nil || string(data) == "null" {
+	var typeMeta metav1.TypeMeta
+	if err := json.Unmarshal(document, &typeMeta); err != nil {
 		return err
+	}
+	if typeMeta.APIVersion == "" || typeMeta.Kind == "" {
+		return fmt.Errorf("apiVersion and kind must be set, got apiVersion %q and kind %q", typeMeta.APIVersion, typeMeta.Kind)
+	}
+	if typeMeta.GroupVersionKind().Group == pytorchjob.Group {
+		return c.addPyTorchJob(source, document)
 	}
 
 	object := &unstructured.Unstructured{}
-	if err := object.UnmarshalJSON(data); err != nil {
+	if err := cmdutil.DecodeStrict(document, &object.Object); err != nil {
 		return err
 	}
-	if !object.IsList() {
-		return c.addObject(source, object)
+
+	if embeddedJobRegexp.Match(document) {
+		fmt.Fprintf(c.ErrOut, "Warning: %s: the PyTorchJob in this %s is not converted\n", source, object.GetKind())
+	} else {
+		c.companions = append(c.companions, companion{source: source, object: object})
 	}
 
-	return object.EachListItem(func(item runtime.Object) error {
-		object := item.(*unstructured.Unstructured)
-		if err := c.addObject(source+": "+object.GetName(), object); err != nil {
-			return fmt.Errorf("%s: %w", object.GetName(), err)
-		}
-		return nil
-	})
+	return c.print(object)
 }
 
-func (c *conversion) addObject(source string, object *unstructured.Unstructured) error {
-	data, err := object.MarshalJSON()
+var embeddedJobRegexp = regexp.MustCompile(`"kind"\s*:\s*"PyTorchJob"`)
+
+func (c *conversion) addPyTorchJob(source string, document []byte) error {
+	result, err := pytorchjob.PyTorchJob(document, c.settings)
 	if err != nil {
 		return err
 	}
 
-	if object.GroupVersionKind().Group != pytorchjob.Group {
-		if bytes.Contains(data, []byte(`"kind":"PyTorchJob"`)) {
-			fmt.Fprintf(c.ErrOut, "Warning: %s: the PyTorchJob in this %s is not converted\n", source, object.GetKind())
+	job := result.Job
+	if err := validateSchema(trainer.TrainJobKind, cmp.Or(job.Name, job.GenerateName+"xxxxx"), job); err != nil {
+		return err
+	}
+	if result.Runtime != nil {
+		if err := validateSchema(trainer.TrainingRuntimeKind, result.Runtime.Name, result.Runtime); err != nil {
+			return err
 		}
-		return c.print(object)
 	}
 
-	result, err := pytorchjob.PyTorchJob(data, c.settings)
-	if err != nil {
-		return err
-	}
-
-	c.found = true
+	c.converted = append(c.converted, job.Name)
 	for _, warning := range result.Warnings {
 		fmt.Fprintf(c.ErrOut, "Warning: %s: %s\n", source, warning)
 	}
 
 	return c.print(result.Objects()...)
+}
+
+// validateSchema returns an error if the API server would reject a converted object.
+func validateSchema(kind, name string, object any) error {
+	document, err := json.Marshal(object)
+	if err != nil {
+		return err
+	}
+	if err := cmdutil.ValidateSchema(kind, name, document); err != nil {
+		return fmt.Errorf("in the %s, %w", kind, err)
+	}
+
+	return nil
+}
+
+// checkCompanions returns an error if another object in the files relies on the PyTorchJobs' pods.
+func (c *conversion) checkCompanions() error {
+	var errs []error
+	for _, other := range c.companions {
+		if err := pytorchjob.CheckCompanion(other.object.Object, c.converted); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %s %s: %w", other.source, other.object.GetKind(), other.object.GetName(), err))
+		}
+	}
+
+	return errors.Join(errs...)
 }
 
 // print appends objects to the output as YAML documents, without their status.

@@ -1,6 +1,7 @@
 package convert_test
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,6 +15,14 @@ import (
 func TestConvertFiles(t *testing.T) {
 	const job = `{apiVersion: kubeflow.org/v1, kind: PyTorchJob, metadata: {name: bert},
   spec: {pytorchReplicaSpecs: {Master: {template: {spec: {containers: [{name: pytorch, image: x, workingDir: /src}]}}}}}}`
+	const jsonJob = `{"apiVersion": "kubeflow.org\/v1", "kind": "PyTorchJob", "metadata": {"name": "bert"},
+  "spec": {"pytorchReplicaSpecs": {"Master": {"template": {"spec": {"containers": [{"name": "pytorch", "image": "x"}]}}}}}}`
+
+	var manyVariables string
+	for i := range 129 {
+		manyVariables += fmt.Sprintf("{name: V%d}, ", i)
+	}
+
 	for name, tc := range map[string]struct {
 		input       string
 		podTemplate string
@@ -42,6 +51,39 @@ func TestConvertFiles(t *testing.T) {
 			input:    job + "\n---\n{apiVersion: kubeflow.org/v1, kind: TFJob}",
 			wantCode: 1,
 			wantLog:  "error: standard input, document 2: cannot convert TFJob",
+		},
+		"two JSON objects in a row": {
+			input:     jsonJob + "\n" + strings.Replace(jsonJob, "bert", "gpt", 1),
+			wantKinds: []string{"TrainJob", "TrainJob"},
+		},
+		"a duplicate field in JSON": {
+			input:    strings.Replace(jsonJob, `"image"`, `"image": "y", "image"`, 1),
+			wantCode: 1,
+			wantLog:  `duplicate field "spec.pytorchReplicaSpecs.Master.template.spec.containers[0].image"`,
+		},
+		"a quantity that is too expensive to parse": {
+			input:    strings.Replace(job, "workingDir: /src", `resources: {limits: {memory: "1e-99999999"}}`, 1),
+			wantCode: 1,
+			wantLog:  "oversized quantity",
+		},
+		"a value that the CRD rejects": {
+			input:    strings.Replace(job, "spec: {", "spec: {runPolicy: {activeDeadlineSeconds: 0}, ", 1),
+			wantCode: 1,
+			wantLog:  "in the TrainJob, spec.activeDeadlineSeconds: Invalid value: 0",
+		},
+		"more variables and arguments than spec.trainer can hold": {
+			input:     strings.Replace(job, "workingDir: /src", "env: ["+manyVariables+"], args: ["+strings.Repeat("a, ", 129)+"]", 1),
+			wantKinds: []string{"TrainingRuntime", "TrainJob"},
+		},
+		"a Service selects Training Operator's label": {
+			input:    job + "\n---\n{apiVersion: v1, kind: Service, metadata: {name: s}, spec: {selector: {training.kubeflow.org/job-name: bert}}}",
+			wantCode: 1,
+			wantLog:  `Service s: spec.selector: Invalid value: "training.kubeflow.org/job-name"`,
+		},
+		"a script in a ConfigMap has a replica's host name": {
+			input:    "{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {run: nslookup bert-master-0}}\n---\n" + job,
+			wantCode: 1,
+			wantLog:  `ConfigMap c: data.run: Invalid value: "bert-master-0"`,
 		},
 		"embedded PyTorchJob": {
 			input:    `{apiVersion: example.com/v1, kind: Wrapper, spec: ` + job + `}`,

@@ -8,14 +8,14 @@ Job:
     backoffLimit: 6
     runtimeRef:
       kind: TrainingRuntime
-      name: bert
+      name: bert-3809f4159c
 Runtime:
   apiVersion: trainer.kubeflow.org/v1alpha1
   kind: TrainingRuntime
   metadata:
     labels:
       trainer.kubeflow.org/framework: torch
-    name: bert
+    name: bert-3809f4159c
   spec:
     mlPolicy:
       numNodes: 3
@@ -165,8 +165,6 @@ Runtime:
                       medium: Memory
                     name: dshm
 Warnings:
-- 'spec.pytorchReplicaSpecs: the TrainJob completes when all pods have succeeded,
-  not only the Master; make sure that the Workers exit'
 - 'spec.pytorchReplicaSpecs.Worker.template: differs from the Master in spec.containers[0].args,
   spec.containers[0].command, spec.containers[0].resources.limits.nvidia.com/gpu,
   so hangs are not detected, the status names no rank, and the Kubeflow SDK finds
@@ -185,10 +183,12 @@ Warnings:
 - 'spec.pytorchReplicaSpecs: unless the template specifies otherwise, the pods leave
   an unreachable node after 60 seconds instead of 300, and autoscalers do not consolidate
   their nodes'
+- 'spec.runPolicy.cleanPodPolicy: the TrainJob completes when all pods have succeeded,
+  not only the Master; if the Workers do not exit with code 0 by themselves, set this
+  field to Running, and convert again'
 - 'spec.pytorchReplicaSpecs: the Workers no longer wait for the Master to be ready,
-  so they can start before its init containers finish, and fail if they do not retry
-  the connection, as in old PyTorch versions'
-- 'in the TrainJob, spec.runtimeRef.name: TrainingRuntime "bert" in namespace "default"
-  has no replicatedJob with the label trainer.kubeflow.org/trainjob-ancestor-step=trainer,
+  and fail if they do not retry the connection, as in old PyTorch versions'
+- 'in the TrainJob, spec.runtimeRef.name: TrainingRuntime "bert-3809f4159c" in namespace
+  "default" has no replicatedJob with the label trainer.kubeflow.org/trainjob-ancestor-step=trainer,
   so numNodes, mlPolicy, gang scheduling and hang detection have no effect; add it
   to the trainer job'

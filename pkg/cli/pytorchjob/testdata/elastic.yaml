@@ -29,7 +29,7 @@ Job:
     backoffLimit: 6
     runtimeRef:
       kind: TrainingRuntime
-      name: bert
+      name: bert-4487280d06
     trainer:
       command:
       - python
@@ -48,7 +48,7 @@ Runtime:
   metadata:
     labels:
       trainer.kubeflow.org/framework: torch
-    name: bert
+    name: bert-4487280d06
   spec:
     mlPolicy:
       numNodes: 2

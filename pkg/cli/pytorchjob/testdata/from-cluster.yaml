@@ -14,7 +14,7 @@ Job:
     backoffLimit: 2
     runtimeRef:
       kind: TrainingRuntime
-      name: bert
+      name: bert-846c48d1f7
     suspend: true
     trainer:
       command:
@@ -50,7 +50,7 @@ Runtime:
   metadata:
     labels:
       trainer.kubeflow.org/framework: torch
-    name: bert
+    name: bert-846c48d1f7
     namespace: nlp
   spec:
     mlPolicy:
@@ -122,8 +122,6 @@ Warnings:
 - 'metadata.uid: the PyTorchJob exists in a cluster, and the TrainJob runs it again;
   suspend or delete the PyTorchJob first, and remove any node selector that Kueue
   added'
-- 'spec.pytorchReplicaSpecs: the TrainJob completes when all pods have succeeded,
-  not only the Master; make sure that the Workers exit'
 - 'spec.runPolicy.activeDeadlineSeconds: the TrainJob can now run out of time while
   it is suspended or queued, unless the controller has --active-deadline-from=resume'
 - 'spec.runPolicy.backoffLimit: the TrainJob fails after 2 restarts, each of which
@@ -139,6 +137,8 @@ Warnings:
 - 'spec.pytorchReplicaSpecs: unless the template specifies otherwise, the pods leave
   an unreachable node after 60 seconds instead of 300, and autoscalers do not consolidate
   their nodes'
+- 'spec.runPolicy.cleanPodPolicy: the TrainJob completes when all pods have succeeded,
+  not only the Master; if the Workers do not exit with code 0 by themselves, set this
+  field to Running, and convert again'
 - 'spec.pytorchReplicaSpecs: the Workers no longer wait for the Master to be ready,
-  so they can start before its init containers finish, and fail if they do not retry
-  the connection, as in old PyTorch versions'
+  and fail if they do not retry the connection, as in old PyTorch versions'

@@ -27,8 +27,6 @@ Job:
       numNodes: 3
 Runtime: null
 Warnings:
-- 'spec.pytorchReplicaSpecs: the TrainJob completes when all pods have succeeded,
-  not only the Master; make sure that the Workers exit'
 - 'spec.runPolicy.backoffLimit: the TrainJob fails after 6 restarts instead of retrying
   forever, and each restart replaces all pods'
 - 'spec.runPolicy.schedulingPolicy: if your cluster gang-schedules every PyTorchJob,
@@ -40,12 +38,14 @@ Warnings:
 - 'spec.pytorchReplicaSpecs: unless the template specifies otherwise, the pods leave
   an unreachable node after 60 seconds instead of 300, and autoscalers do not consolidate
   their nodes'
-- 'spec.pytorchReplicaSpecs: the Workers no longer wait for the Master to be ready,
-  so they can start before its init containers finish, and fail if they do not retry
-  the connection, as in old PyTorch versions'
 - 'spec.pytorchReplicaSpecs.Master.template: runs python without torchrun, so hangs
   are not detected, even with a progress deadline, unless the code reports progress;
   use torchrun SCRIPT, which loads the worker hook'
+- 'spec.runPolicy.cleanPodPolicy: the TrainJob completes when all pods have succeeded,
+  not only the Master; if the Workers do not exit with code 0 by themselves, set this
+  field to Running, and convert again'
+- 'spec.pytorchReplicaSpecs: the Workers no longer wait for the Master to be ready,
+  and fail if they do not retry the connection, as in old PyTorch versions'
 - 'spec.pytorchReplicaSpecs.Master.template: the TrainJob requires ClusterTrainingRuntime
   torch-distributed, and gets any pod settings that an administrator has added to
   it'

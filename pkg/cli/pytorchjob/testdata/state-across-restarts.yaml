@@ -8,7 +8,7 @@ Job:
     backoffLimit: 6
     runtimeRef:
       kind: TrainingRuntime
-      name: bert
+      name: bert-ab588a7fd0
     trainer:
       env:
       - name: PYTHONUNBUFFERED
@@ -29,7 +29,7 @@ Runtime:
   metadata:
     labels:
       trainer.kubeflow.org/framework: torch
-    name: bert
+    name: bert-ab588a7fd0
   spec:
     mlPolicy:
       numNodes: 3
@@ -105,8 +105,6 @@ Runtime:
                       sizeLimit: 1Gi
                     name: shm
 Warnings:
-- 'spec.pytorchReplicaSpecs: the TrainJob completes when all pods have succeeded,
-  not only the Master; make sure that the Workers exit'
 - 'spec.runPolicy.backoffLimit: the TrainJob fails after 6 restarts instead of retrying
   forever, and each restart replaces all pods'
 - 'spec.runPolicy.schedulingPolicy: if your cluster gang-schedules every PyTorchJob,
@@ -127,8 +125,10 @@ Warnings:
 - 'spec.pytorchReplicaSpecs: unless the template specifies otherwise, the pods leave
   an unreachable node after 60 seconds instead of 300, and autoscalers do not consolidate
   their nodes'
-- 'spec.pytorchReplicaSpecs: the Workers no longer wait for the Master to be ready,
-  so they can start before its init containers finish, and fail if they do not retry
-  the connection, as in old PyTorch versions'
 - 'spec.nprocPerNode: if the pods run torchrun, it starts one process per requested
   CPU instead of one per CPU of the machine'
+- 'spec.runPolicy.cleanPodPolicy: the TrainJob completes when all pods have succeeded,
+  not only the Master; if the Workers do not exit with code 0 by themselves, set this
+  field to Running, and convert again'
+- 'spec.pytorchReplicaSpecs: the Workers no longer wait for the Master to be ready,
+  and fail if they do not retry the connection, as in old PyTorch versions'
