@@ -39,7 +39,6 @@ var patternErrors = []struct {
 	{regexp: regexp.MustCompile(`[^\\][\s\pZ]#`), fix: `move the comment to a line of its own (for a literal #, write \#)`},
 	{regexp: regexp.MustCompile(`(^!?|/)\.\.?(/| *$)|//`), fix: "write the path from the top directory without ., .. or //, as in /data/raw"},
 	{regexp: regexp.MustCompile(`(\t|[^\PZ ]) *$`), fix: "remove the white space after the path"},
-	{regexp: regexp.MustCompile(`\r[^]]`), fix: "save the file with LF or CRLF line endings"},
 	{regexp: regexp.MustCompile(`^!?(".*"|'.*') *$`), fix: "remove the quotes"},
 }
 
@@ -77,8 +76,7 @@ func loadOverrides(root string, s spelling) (*overrides, error) {
 func (o *overrides) addLine(line string) error {
 	pattern := strings.TrimRight(line, "\r")
 	trimmed := strings.TrimSpace(pattern)
-	isComment := strings.HasPrefix(trimmed, "#") && !strings.Contains(trimmed, "\r")
-	if trimmed == "" || isComment {
+	if trimmed == "" || strings.HasPrefix(trimmed, "#") {
 		return nil
 	}
 

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -12,6 +13,10 @@ import (
 )
 
 const maxIgnoreFileBytes = 10 << 20
+
+// carriageReturnRegexp matches a line ending that git does not recognize. It does not match Icon\r\r or
+// Icon[\r], which are common patterns for a file that macOS creates.
+var carriageReturnRegexp = regexp.MustCompile(`\r[^]\r]`)
 
 // decodeRules returns the content of an ignore file in UTF-8. A pattern that cannot be decoded is an
 // error, because it would exclude nothing, and can name a secret.
@@ -24,6 +29,9 @@ func decodeRules(file string, content []byte) (string, error) {
 	for i, line := range strings.Split(string(decoded), "\n") {
 		if strings.Contains(line, "\x00") {
 			return "", fmt.Errorf("line %d of %s has a zero byte: save the file as UTF-8, and retype any lines that PowerShell's >> has appended", i+1, file)
+		}
+		if carriageReturnRegexp.MatchString(line) {
+			return "", fmt.Errorf("line %d of %s ends with CR: save the file with LF or CRLF line endings", i+1, file)
 		}
 		if !strings.HasPrefix(line, "#") && strings.ContainsRune(line, utf8.RuneError) {
 			return "", fmt.Errorf("line %d of %s has an invalid character in %q: save the file as UTF-8", i+1, file, line)
