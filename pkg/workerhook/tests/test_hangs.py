@@ -256,6 +256,13 @@ class NeverStoppedTest(TrainingTestCase):
         self.wait_for("the log line", lambda: "TORCH_FR_BUFFER_SIZE=0 turns the flight recorder off" in self.pods[0].log)
         self.assertNotIn("watching", self.pods[0].log)
 
+    def test_flight_recorder_that_records_nothing(self):
+        # PyTorch reads this as 0, so the recorder is off as it is by default in 2.9.
+        script = "for _ in range(4):\n    time.sleep(1)\n    dist.all_reduce(tensor)"
+        self.start(script, pods=1, deadline=DEADLINE, env={"TORCH_FR_BUFFER_SIZE": "00"})
+        self.expect_success()
+        self.assertNotIn("watching", self.pods[0].log)
+
     def test_download_before_init_process_group(self):
         script = """
             import os, time, torch.distributed as dist

@@ -3,7 +3,7 @@ import re
 import subprocess
 import sys
 
-from cluster import TrainingTestCase, install_hook, on_demand
+from cluster import SOURCE, TrainingTestCase, install_hook, on_demand
 
 ABORT_AT_EXIT = re.compile(r"last line\nterminate called without an active exception\n.*SIGABRT", re.DOTALL)
 
@@ -104,6 +104,26 @@ class EnvironmentTest(TrainingTestCase):
         self.assertEqual(lines[1::2], ["loaded True False", "loaded False False"])
         self.assertEqual(lines[0], lines[2])
         self.assertIn(f"from the image {venv}/bin/python", lines[0])
+
+    def test_flight_recorder_is_turned_on(self):
+        """The variables follow FlightRecorder.hpp of PyTorch 2.9.1 and 2.13.0. With 2.9.1, test_hangs shows their effect."""
+        package = self.directory / "packages/torch"
+        package.mkdir(parents=True)
+        (package / "__init__.py").touch()
+        script = "import os, trainjob_torch; trainjob_torch.enable_flight_recorder(); os.system('env | grep ^TORCH')"
+        for version, env, want in [
+            ("2.4.1", {}, ""),
+            ("2.6.0a0+ecf3bae", {}, "TORCH_NCCL_TRACE_BUFFER_SIZE=2000"),
+            ("2.9.1+cu128", {}, "TORCH_FR_BUFFER_SIZE=2000"),
+            ("2.10.0", {}, "TORCH_FR_BUFFER_SIZE=2000"),
+            ("2.10.0", {"TORCH_NCCL_TRACE_BUFFER_SIZE": "0"}, "TORCH_NCCL_TRACE_BUFFER_SIZE=0"),
+            ("2.13.0", {}, ""),
+        ]:
+            with self.subTest(version=version, env=env):
+                (package / "version.py").write_text(f"__version__ = '{version}'")
+                env = {"PYTHONPATH": str(package.parent), **env}
+                output = subprocess.check_output([sys.executable, "-B", "-c", script], cwd=SOURCE, env=env, text=True)
+                self.assertEqual(output.strip(), want)
 
     def test_unusual_environment_variable(self):
         self.start_worker("import os\nassert os.environ['app.mode'] == 'a=b'", env={"app.mode": "a=b"})
