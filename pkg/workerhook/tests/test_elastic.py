@@ -1,6 +1,7 @@
 """Tests that pod 0 of an elastic TrainJob succeeds only after all ranks, and that it always ends."""
 
 import sys
+import time
 
 from cluster import PROLOGUE, TORCHRUN, TrainingTestCase, on_demand
 
@@ -16,14 +17,14 @@ Agent._exit_barrier = exit_barrier
 run.main()
 """
 
-# Each pod saves a shard. In the first round, the other pods wait until the test writes their outcome to the file "outcome".
+# Each pod saves a shard. In the first round, the last pod waits until the test writes its outcome to the file "outcome".
 SAVE = """
     import os, pathlib, sys, time
     pod, outcome = os.environ["JOB_COMPLETION_INDEX"], pathlib.Path("outcome")
     started = pathlib.Path(f"started-{pod}")
     is_first_round = not started.exists()
     started.touch()
-    if pod != "0" and is_first_round:
+    if int(pod) == int(os.environ["GROUP_WORLD_SIZE"]) - 1 and is_first_round:
         while not outcome.exists():
             time.sleep(0.1)
         assert outcome.read_text() == "", "the disk is full"
@@ -41,7 +42,9 @@ class ElasticTest(TrainingTestCase):
 
     def start_last_save(self, **options):
         self.start_elastic(SAVE, **options)
-        self.wait_for("pod 0 to wait", lambda: "is waiting for 1 other pod" in self.pods[0].log or self.pods[0].process.poll() is not None)
+        self.wait_for(
+            "pod 0 to wait", lambda: "has finished, and is waiting" in self.pods[0].log or self.pods[0].process.poll() is not None
+        )
         self.assertIsNone(self.pods[0].process.poll(), self.logs())
 
     def set_outcome(self, text):
@@ -71,6 +74,24 @@ class ElasticTest(TrainingTestCase):
         self.wait_for("pod 1 to exit", lambda: self.pods[1].process.poll() is not None)
         (self.directory / "go").touch()
         self.expect_success()
+
+    def start_with_a_pod_that_leaves(self):
+        self.start_last_save(pods=3)
+        self.wait_for("pod 1 to exit", lambda: self.pods[1].process.poll() is not None)
+        time.sleep(25)  # Its heartbeat expires.
+
+    @on_demand
+    def test_slow_save_after_another_pod_has_left(self):
+        self.start_with_a_pod_that_leaves()
+        self.set_outcome("")
+        self.expect_success()
+        self.assertEqual(self.shards(), {"shard-0": "3", "shard-1": "3", "shard-2": "3"})
+
+    @on_demand
+    def test_failed_save_after_another_pod_has_left(self):
+        self.start_with_a_pod_that_leaves()
+        self.set_outcome("fail")
+        self.assertEqual(self.exit_codes(), [1, 0, 1], self.logs())
 
     def test_failed_save_restarts_the_workers(self):
         self.start_last_save()
