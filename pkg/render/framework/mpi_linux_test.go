@@ -27,7 +27,7 @@ exec env -i "PATH=$PATH" "HOME=$HOME" "TMPDIR=/mnt/$pod" unshare --uts bash -c "
 // With more than 64 workers, Open MPI 4 lets the first ones start the rest, and sends them the host
 // names in a compressed form. The test runs the mpirun on PATH, which can be version 4 or 5.
 func TestOpenMPIStartsManyWorkers(t *testing.T) {
-	if _, err := exec.LookPath("mpirun"); err != nil {
+	if out, _ := exec.CommandContext(t.Context(), "mpirun", "--version").Output(); !strings.Contains(string(out), "Open MPI") {
 		t.Skip("Open MPI is not installed: run hack/packages.sh openmpi-bin")
 	}
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
@@ -34,7 +35,7 @@ mount --bind hosts /etc/hosts || exit 99
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	run := func(script string) ([]byte, error) {
-		cmd := exec.CommandContext(ctx, "unshare", append(append(unshare, "bash", "-c", setup+script, "bash"), args...)...)
+		cmd := exec.CommandContext(ctx, "unshare", slices.Concat(unshare, []string{"bash", "-c", setup + script, "bash"}, args)...)
 		cmd.Dir = dir
 		cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir}, env...)
 		return cmd.CombinedOutput()
