@@ -268,6 +268,9 @@ func (s *simulation) updateJob(js *jobset.JobSet, rjob *jobset.ReplicatedJob, jo
 func (s *simulation) runGarbageCollector(ctx context.Context, random *rand.Rand) {
 	resources := slices.Sorted(maps.Keys(kinds))
 	s.runLoop(ctx, random, 2*time.Second, func() (again bool) {
+		if s.garbageCollectorStalled.Load() {
+			return true
+		}
 		s.failUnscheduledPods()
 		s.releaseUnusedClaims()
 

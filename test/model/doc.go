@@ -14,6 +14,9 @@
 //  3. Each attempt is counted at most once and recorded once, across crashes of the controller.
 //  4. Attempts never overlap.
 //
+// With or without a backoffLimit, a TrainJob is never Complete if the controller could observe that a needed pod exited with
+// code 0 after it was stopped or had crashed, and a deadline never fails one that only waits for its Jobs to report (endings.go).
+//
 // Half of the runs have parts that do not train: initializers, a server, an evaluator, an upload, a side job or a sidecar
 // (pipeline.go). Users then also delete the claim that the steps write to. These guarantees are checked whenever a container
 // starts (steps.go), apart from the documented limits in limits.go:

@@ -13,6 +13,8 @@ import (
 // Types of injected pod faults.
 const (
 	podCrashed          = "pod crashes"
+	crashHidden         = "shell hides a crash"
+	storageExceeded     = "pod exceeds its storage limit"
 	podOOMKilled        = "pod runs out of memory"
 	podStoppedReporting = "pod stops reporting"
 	podUnready          = "pod becomes unready"
@@ -28,7 +30,7 @@ const (
 
 // Every type of fault is in one of these classes. Only crashes and hangs are errors of the training code.
 var (
-	crashes              = []string{podCrashed, podOOMKilled}
+	crashes              = []string{podCrashed, podOOMKilled, crashHidden, storageExceeded}
 	hangs                = []string{podStoppedReporting, podUnready}
 	nodeFaults           = []string{podRejected, gpuFailed}
 	disruptions          = []string{podEvicted, podDeleted, nodeShutDown, nodeLost}
@@ -41,6 +43,8 @@ type podFault struct {
 	pod       *corev1.Pod
 	execution *execution
 	at        time.Time
+	// afterWork is true if the main container had already finished.
+	afterWork bool
 	// healthyAt is when the pod was last known to be healthy.
 	healthyAt time.Time
 	// visibleAt is when the stored pod first showed a disruption, or zero.
@@ -49,6 +53,12 @@ type podFault struct {
 	seenAt time.Time
 	// watched is true if that version arrived as a change, and so in order with those of the other pods.
 	watched bool
+	// successSeenAt is when the current controller process received a version that the Job counts as succeeded, or zero.
+	successSeenAt time.Time
+	// eventSeenAt is when it received the Event of a storage eviction, or zero.
+	eventSeenAt time.Time
+	// recorded is true once status.lastFailure has shown that the pod exited with code 0.
+	recorded bool
 }
 
 func (f *podFault) is(kinds ...string) bool { return slices.Contains(kinds, f.kind) }
@@ -56,6 +66,15 @@ func (f *podFault) is(kinds ...string) bool { return slices.Contains(kinds, f.ki
 func (f *podFault) isDisruption() bool { return f.is(disruptions...) }
 
 func (f *podFault) isCodeError() bool { return f.is(crashes...) || f.is(hangs...) }
+
+// canLookLikeSuccess reports whether the pod can exit with code 0 although its work is incomplete.
+func (f *podFault) canLookLikeSuccess() bool {
+	if f.afterWork {
+		return false
+	}
+
+	return f.isDisruption() || f.is(crashHidden, storageExceeded)
+}
 
 // stopsPod reports whether the fault ends a pod that should be running.
 func (f *podFault) stopsPod() bool { return !f.is(hangs...) && !f.is(suspectedDisruptions...) }
@@ -65,6 +84,11 @@ func (f *podFault) delaysTermination() bool { return f.is(nodeLost, podOverdue) 
 
 // showsDisruption reports whether a version of a pod is sufficient to recognize the fault.
 func (f *podFault) showsDisruption(pod *corev1.Pod) bool {
+	if f.is(crashes...) || f.is(nodeFaults...) {
+		// The kubelet's last deletion makes any exit look like cleanup.
+		hasExited := podstatus.IsTerminal(pod) || !getExit(pod).FinishedAt.Time.IsZero()
+		return hasExited && ptr.Deref(pod.DeletionGracePeriodSeconds, 1) > 0
+	}
 	if f.is(podDeleted) {
 		// The end of the grace period resets deletionTimestamp, after which the deletion looks like cleanup.
 		return ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0
@@ -130,7 +154,7 @@ func (c *checker) recordSucceededPod(run *jobRun, pod *corev1.Pod, write change)
 	}
 
 	isDispensable := c.elastic && run.name == trainerJob && getIndex(pod) > 0
-	if f := c.faults[pod.UID]; f != nil && f.isDisruption() && !isDispensable {
+	if f := c.faults[pod.UID]; f != nil && f.canLookLikeSuccess() && !isDispensable {
 		run.stoppedPodExitedZero = true
 	}
 }
@@ -148,7 +172,22 @@ func (c *checker) isObservable(f *podFault) bool {
 	pod := c.server.pod(c.server.objects[podKey(f.pod)])
 	stored := pod != nil && f.showsDisruption(pod) && isPastSyncWindow(f.visibleAt)
 
+	// Only an Event shows a storage eviction, and the controller reads it together with the pod.
+	if f.is(storageExceeded) {
+		return stored && isPastSyncWindow(f.eventSeenAt)
+	}
+
 	return stored || isPastSyncWindow(f.seenAt)
+}
+
+// isFalseSuccessObservable is like isObservable for a TrainJob without a backoffLimit, whose result depends on how the Job has
+// counted the pod. It needs the exit of the pod, and not only the start of its disruption.
+func (c *checker) isFalseSuccessObservable(f *podFault) bool {
+	pod := c.server.pod(c.server.objects[podKey(f.pod)])
+	stays := pod != nil && pod.DeletionTimestamp == nil && !c.seenPods[pod.UID].IsZero()
+	wasSeen := stays || isPastSyncWindow(f.successSeenAt)
+
+	return f.recorded || wasSeen && c.isObservable(f)
 }
 
 // untilFaultFreeFor returns the time until no pod has had a fault for the given period. It returns zero after a violation,

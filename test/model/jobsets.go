@@ -16,7 +16,7 @@ func (c *checker) checkJobSet(h *history, write change) {
 	after := c.server.jobSet(write.after)
 	if write.verb == "delete" {
 		restarted := c.attempts[before.UID].ended && getAttemptNumber(before) <= h.job.Status.Restarts
-		stopped := isLimitExceeded(h.job) && terminalCondition(before) == nil
+		stopped := isLimitExceeded(h.job) && terminalCondition(before) == nil && !ownsClaims(before)
 		if !restarted && !stopped && !c.mustReplaceClaim(before) {
 			c.addViolationf("unexpected deletion of %s: the TrainJob has not restarted, exceeded a limit or lost its claim", write.key)
 		}
@@ -46,7 +46,8 @@ func (c *checker) checkJobSet(h *history, write change) {
 		c.checkPodGroup(h, after)
 		c.checkNextAttempt(h, after)
 	case !*before.Spec.Suspend:
-		if *after.Spec.Suspend && !h.everSuspended && h.job.Status.State != trainer.TrainJobComplete {
+		keepsClaims := isLimitExceeded(h.job) && ownsClaims(before)
+		if *after.Spec.Suspend && !h.everSuspended && h.job.Status.State != trainer.TrainJobComplete && !keepsClaims {
 			c.addViolationf("%s was suspended, but its TrainJob is neither suspended nor Complete", write.key)
 		}
 		if !reflect.DeepEqual(getPodTemplate(&before.Spec), template) {
@@ -56,6 +57,9 @@ func (c *checker) checkJobSet(h *history, write change) {
 		c.checkResume(h, after)
 	}
 }
+
+// ownsClaims reports whether the deletion of a JobSet would delete claims. In the model, no policy retains them.
+func ownsClaims(js *jobset.JobSet) bool { return len(js.Spec.VolumeClaimPolicies) > 0 }
 
 // mustReplaceClaim reports whether a suspended JobSet cannot resume, because its claim has been deleted.
 func (c *checker) mustReplaceClaim(js *jobset.JobSet) bool {

@@ -11,8 +11,6 @@ const (
 	limitRetriedFailJob      = "limit: A failure that matches a FailJob rule is retried"
 	limitShortSuspension     = "limit: A short suspension ends in a restart"
 	limitReadyAfterResume    = "limit: A wait for a node is counted after a resume"
-	limitOutdatedCause       = "limit: The status shows an outdated cause"
-	limitHiddenInterruption  = "limit: An interrupted pod is not reported"
 	limitDeletionWaits       = "limit: A foreground deletion waits for a lost pod"
 	limitJobSetWaits         = "limit: JobSet waits for a lost pod"
 	limitEarlierJob          = "limit: A lost pod blocks the next TrainJob of the same name"

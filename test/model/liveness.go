@@ -158,7 +158,11 @@ func (c *checker) checkFinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		c.addViolationf("TrainJob %s was not deleted after its TTL expired", job.Name)
 	}
 	if isLimitExceeded(job) && js != nil && terminalCondition(js) == nil {
-		c.addViolationf("TrainJob %s exceeded a limit, but its JobSet was not deleted", job.Name)
+		if stopped := ownsClaims(js) && *js.Spec.Suspend; stopped {
+			c.count("suspended to keep its claims")
+		} else {
+			c.addViolationf("TrainJob %s exceeded a limit, but its JobSet was not stopped", job.Name)
+		}
 	}
 
 	for _, o := range c.server.listLocked(pods) {
@@ -282,13 +286,13 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	restartable := getEffectiveLimits(job).BackoffLimit != nil
 	c.checkService(a, js)
 
-	interrupted := slices.ContainsFunc(a.interruptions(), c.isObservable)
-	if interrupted && !restartable && status.Reason != trainer.ReasonPodInterrupted && c.hasOnlyHiddenInterruptions(a) {
-		c.count(limitHiddenInterruption)
-		interrupted = false
+	isObservable := c.isObservable
+	if !restartable {
+		isObservable = c.isFalseSuccessObservable
 	}
+	interrupted := slices.ContainsFunc(a.interruptions(), isObservable)
 
-	lacksRank := interrupted && slices.ContainsFunc(a.run(trainerJob).interruptions, c.isObservable)
+	lacksRank := slices.ContainsFunc(a.run(trainerJob).interruptions, isObservable)
 	if lacksRank && !c.elastic && status.State == trainer.TrainJobRunning {
 		c.addViolationf("TrainJob %s is Running, although a disruption has stopped one of its pods", job.Name)
 	}
@@ -301,8 +305,6 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		// The runtime has asked to wait for the lost pod.
 	case len(a.interruptions()) > 0 && !restartable && status.Reason == trainer.ReasonPodInterrupted:
 		// An interruption overrides the success criteria.
-	case !restartable && status.Reason == trainer.ReasonPodInterrupted && a.anyRun(hasLostProofOfRetry):
-		c.count(limitOutdatedCause)
 	case !a.succeededAt().IsZero():
 		c.addViolationf("TrainJob %s is still %s after its Job met the success criteria", job.Name, status.State)
 	case a.isFailing() && blocker != trainer.BlockerKindPod:
@@ -314,58 +316,6 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	case len(a.interruptions()) == 0:
 		c.checkHealthyJob(job, js)
 	}
-}
-
-// hasOnlyHiddenInterruptions reports whether other faults keep all interruptions of an attempt out of status.lastFailure.
-func (c *checker) hasOnlyHiddenInterruptions(a *attempt) bool {
-	for _, f := range a.interruptions() {
-		hidesIt := func(other *podFault) bool { return c.looksLikeCleanupAfter(f, other) || isShownInstead(other, f) }
-		if !slices.ContainsFunc(a.faults, hidesIt) {
-			return false
-		}
-	}
-
-	return true
-}
-
-// looksLikeCleanupAfter reports whether a fault is a deletion that follows a crash of training, and so could be the Job's own.
-func (c *checker) looksLikeCleanupAfter(f, crash *podFault) bool {
-	// The controller always reports the deletion of an elastic TrainJob's index 0.
-	hostsRendezvous := c.elastic && getJobName(f.pod) == trainerJob
-	if !f.is(podDeleted) || hostsRendezvous {
-		return false
-	}
-
-	name := getJobName(crash.pod)
-	isPartOfTraining := name == trainerJob || isPartner(name)
-	isRecorded := getFacts(f.execution.attempt.history.job).Failed
-
-	return crash.is(slices.Concat(crashes, nodeFaults)...) && isPartOfTraining && isRecorded && !crash.at.After(f.at)
-}
-
-// isShownInstead reports whether status.lastFailure names the pod of another fault, and may prefer it to an interruption.
-func isShownInstead(other, interruption *podFault) bool {
-	shown := interruption.execution.attempt.history.job.Status.LastFailure
-	if shown == nil || shown.PodName != other.pod.Name || other.pod.UID == interruption.pod.UID {
-		return false
-	}
-
-	// The status shows the latest incident. Within one, it prefers a disruption to an error.
-	delay := other.at.Sub(interruption.at)
-	if delay.Abs() < incidentWindow {
-		return other.isDisruption()
-	}
-
-	return delay > 0
-}
-
-// hasLostProofOfRetry reports whether a step, or training that has finished, has had a disruption,
-// and a pod that succeeded in it has been removed.
-func hasLostProofOfRetry(run *jobRun) bool {
-	if run.name == trainerJob && run.succeededAt.IsZero() {
-		return false
-	}
-	return run.podWasRemoved && slices.ContainsFunc(run.faults(), (*podFault).isDisruption)
 }
 
 // checkBlockedStep checks a TrainJob whose attempt continues, although a lost pod keeps one of its steps from completing.

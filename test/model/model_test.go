@@ -61,6 +61,7 @@ var requiredCases = []string{
 	"backoffLimit exceeded", "complete with backoffLimit", "restarted despite a lost pod", "node excluded", "Service updated",
 	"kept running during outage: " + outageUnreachable, "kept running during outage: " + outageUnavailable,
 	"kept running during outage: " + outageRejected,
+	"complete without backoffLimit", "failed after an interruption", "sidecar outlasts training",
 	"crash at a write", "sidecar hides a failure", "restarted after a step that cannot complete",
 	"skipped: " + datasetJob, "skipped: " + tokenizerJob, "skipped: " + trainerJob, "skipped despite a new snapshot: " + trainerJob,
 	"repeated for a new snapshot: " + datasetJob, "repeated for a new claim: " + datasetJob, "repeated for a new claim: " + trainerJob,

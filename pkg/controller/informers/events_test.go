@@ -47,6 +47,18 @@ func TestEventCacheUpdate(t *testing.T) {
 	}
 }
 
+func TestEventCacheKeepsFirstEviction(t *testing.T) {
+	pod := builders.Pod(js, "p")
+	var events informers.EventCache
+	for i, reason := range []string{"FailedMount", "Evicted", "FailedMount", "Evicted"} {
+		event := builders.Event("Pod", pod, reason, fmt.Sprint(i), builders.Time(i))
+		event.Name, event.FirstTimestamp = fmt.Sprint(i), event.LastTimestamp
+		events.Update(watch.Added, event)
+	}
+
+	ct.Expect(t, "message", "1", events.Latest(pod.Namespace, pod.UID).Message)
+}
+
 func TestEventCacheLimit(t *testing.T) {
 	var events informers.EventCache
 	add := func(namespace string, uid int) {

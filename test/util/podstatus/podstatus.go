@@ -139,6 +139,30 @@ func MarkKilled(pod *corev1.Pod, cause Cause, now metav1.Time) {
 	}
 }
 
+// storageExceeded is why the kubelet evicts a pod that exceeds its ephemeral-storage limit.
+var storageExceeded = Cause{Reason: "Evicted", Message: "Pod ephemeral local storage usage exceeds the total limit of containers 10Mi. "}
+
+// StorageEvictionEvent returns the Event that the kubelet records before it stops a pod that exceeds a storage limit.
+func StorageEvictionEvent(pod *corev1.Pod, now metav1.Time) *corev1.Event {
+	return &corev1.Event{
+		ObjectMeta:     metav1.ObjectMeta{Name: pod.Name, Namespace: pod.Namespace},
+		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID},
+		Type:           corev1.EventTypeWarning,
+		Reason:         storageExceeded.Reason,
+		Message:        storageExceeded.Message,
+		FirstTimestamp: now,
+		LastTimestamp:  now,
+	}
+}
+
+// MarkStorageExceeded is like MarkKilled for that eviction, which adds no condition.
+func MarkStorageExceeded(pod *corev1.Pod) {
+	if pod.Status.Phase == corev1.PodFailed {
+		pod.Status.Reason = storageExceeded.Reason
+		pod.Status.Message = storageExceeded.Message
+	}
+}
+
 // MarkDisrupted sets the DisruptionTarget condition.
 func MarkDisrupted(pod *corev1.Pod, reason, message string, now metav1.Time) {
 	condition := corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: reason, Message: message}
