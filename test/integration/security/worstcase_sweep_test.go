@@ -78,7 +78,9 @@ func attackWebhooks(t *testing.T, v *victims, kind *attackedKind, groups [][]str
 		}
 		for _, url := range a.webhooks {
 			got := client.review(t, url, kind.resource, namespace, document)
-			if !strings.Contains(got, `"allowed":`) || !a.oversized && strings.Contains(got, "RequestEntityTooLarge") {
+			// The mutating webhook applies its lower limit after it has decoded and defaulted the TrainJob.
+			isUndecoded := strings.Contains(got, "RequestEntityTooLarge") && !strings.Contains(got, "metadata and spec have")
+			if !strings.Contains(got, `"allowed":`) || !a.oversized && isUndecoded {
 				t.Errorf("%+v: the object was not validated: %.300s", a, got)
 			}
 		}

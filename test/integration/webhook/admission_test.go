@@ -142,7 +142,7 @@ func TestLongNameWithFewNodes(t *testing.T) {
 	}
 }
 
-func TestWarningQuotesNamespacedRuntime(t *testing.T) {
+func TestWarningOmitsTextOfNamespacedRuntime(t *testing.T) {
 	namespace := env.Namespace(t)
 	spec := builders.TorchSpec()
 	claim := corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: "checkpoints"}}
@@ -151,9 +151,10 @@ func TestWarningQuotesNamespacedRuntime(t *testing.T) {
 	node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: claim.Name, MountPath: "/checkpoints"})
 	env.NewRuntime(t, namespace, spec)
 
-	out, err := apply(t, jobYAML(namespace, "a", "  activeDeadlineSeconds: 3600"), "--dry-run=server")
+	out, err := apply(t, jobYAML(namespace, "a", "  ttlSecondsAfterFinished: 3600"), "--dry-run=server")
 
-	const want = "Warning: spec.activeDeadlineSeconds: after 3600 seconds, the runtime's volume claims (checkpoints) are deleted"
+	const want = "Warning: spec.ttlSecondsAfterFinished: 3600 seconds after the TrainJob finishes, the runtime's volume claims (<omitted>) " +
+		"are deleted, including any checkpoints; set retentionPolicy.whenDeleted to Retain"
 	if err != nil || !strings.Contains(out, want) {
 		t.Errorf("got error %v and output %q, want %q", err, out, want)
 	}

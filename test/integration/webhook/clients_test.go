@@ -27,6 +27,7 @@ import (
 	"k8s.io/client-go/util/keyutil"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/webhook"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
@@ -147,7 +148,7 @@ func createWithUnknownContainer(t *testing.T, job *trainer.TrainJob) string {
 	return fmt.Sprint(err)
 }
 
-// A client without credentials must not learn which TrainJobs exist.
+// A client without credentials must not learn which TrainJobs exist, or the text of a TrainingRuntime.
 func TestAnonymousClient(t *testing.T) {
 	job := newPrivateJob(t)
 
@@ -164,10 +165,29 @@ func TestAnonymousClient(t *testing.T) {
 		if err != nil || strings.Count(all, `"allowed":false`) != 3 {
 			t.Errorf("got error %v, want three denials:\n%s", err, all)
 		}
+		if strings.Contains(all, privateName) || strings.Count(all, "must be one of the runtime's containers") < 2 {
+			t.Errorf("got these responses, want the rule without the runtime's containers:\n%s", all)
+		}
 		responses[name] = strings.NewReplacer(`"`+name+`\"`, "", `"`+name+`"`, "").Replace(all)
 	}
 	if responses[job.Name] != responses["missing"] {
 		t.Errorf("the responses reveal which TrainJob exists: %q", responses)
+	}
+}
+
+// Without a client certificate, a request of the API server looks like that of any other client.
+func TestTrainingRuntimeWithoutClientCertificate(t *testing.T) {
+	t.Parallel()
+	job := newPrivateJob(t)
+	const want = `Not found: "guess": must be one of the runtime's containers (node, <omitted>); to fix an existing TrainJob`
+	if got := createWithUnknownContainer(t, job); !strings.Contains(got, want) {
+		t.Errorf("got error %s, want %s", got, want)
+	}
+
+	image := builders.TorchSpec().Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Image
+	queued := env.NewTrainJob(t, job.Namespace, "queued", builders.Suspend(true), harness.WithQueueName)
+	if !trainjob.HasPinnedImage(queued) || *queued.Spec.Trainer.Image != image {
+		t.Errorf("got spec.trainer %+v, want the pinned image %s", queued.Spec.Trainer, image)
 	}
 }
 
