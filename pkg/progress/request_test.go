@@ -37,8 +37,8 @@ func TestResponses(t *testing.T) {
 		// want is the entire body for a 200 response, and a substring of the message otherwise.
 		want   string
 		writes int
-		// warning is a substring of the Warning header. If empty, no warning is expected.
-		warning string
+		// kept is a part of the status that is written although the response is an error.
+		kept string
 	}{
 		"all fields": {
 			body:   reportBody(`"progressPercentage":45,"estimatedRemainingSeconds":7956,"metrics":[{"name":"loss","value":"0.23"}]`),
@@ -52,83 +52,121 @@ func TestResponses(t *testing.T) {
 			want:   `{"trainerStatus":{"progressPercentage":1,"lastUpdatedTime":"2000-01-01T00:00:00Z"}}`,
 			writes: 1,
 		},
-		"unknown field": {
-			body:   `{"trainerStatus":{"progressPercentage":1,"eta":"soon","lastUpdatedTime":"2000-01-01T00:00:00Z"}}`,
+		"numeric metrics": {
+			body:   reportBody(`"metrics":[{"name":"loss","value":0.23},{"name":"lr","value":4.2e-05},{"name":"tokens","value":9007199254740993}]`),
 			code:   200,
-			want:   `{"trainerStatus":{"progressPercentage":1,"lastUpdatedTime":"2000-01-01T00:00:00Z"}}`,
+			want:   reportBody(`"metrics":[{"name":"loss","value":"0.23"},{"name":"lr","value":"4.2e-05"},{"name":"tokens","value":"9007199254740993"}]`),
 			writes: 1,
 		},
+		"null values": {
+			body:   reportBody(`"progressPercentage":1,"estimatedRemainingSeconds":null,"metrics":null`),
+			code:   200,
+			want:   reportBody(`"progressPercentage":1`),
+			writes: 1,
+		},
+		"unknown field": {
+			body:   reportBody(`"progress_percentage":45,"estimatedRemainingSeconds":7`),
+			code:   422,
+			want:   "trainerStatus.progress_percentage: Forbidden: unknown field: use progressPercentage",
+			writes: 1,
+			kept:   `"estimatedRemainingSeconds":7`,
+		},
+		"unknown field of a metric": {
+			body:   reportBody(`"metrics":[{"name":"loss","value":"1","step":7}]`),
+			code:   422,
+			want:   "trainerStatus.metrics[0].step: Forbidden: unknown field",
+			writes: 1,
+			kept:   `"metrics":[{"name":"loss","value":"1"}]`,
+		},
+		"no trainerStatus": {
+			body:   `{"progressPercentage":45}`,
+			code:   422,
+			want:   `progressPercentage: Forbidden: unknown field: put the report in "trainerStatus"`,
+			writes: 1,
+		},
+		"trainerStatus of the wrong type": {body: `{"trainerStatus":45}`, code: 422, want: "trainerStatus: Invalid value: 45", writes: 1},
 		"maximum metric length": {
 			body:   reportBody(metricsJSON(maxStoredMetrics, long, long)),
 			code:   200,
 			want:   reportBody(metricsJSON(maxStoredMetrics, long, long)),
 			writes: 1,
 		},
-		"excess metrics are dropped": {
-			body:    reportBody(metricsJSON(maxMetrics+1, "a", "1")),
-			code:    200,
-			want:    reportBody(metricsJSON(maxStoredMetrics, "a", "1")),
-			warning: "trainerStatus.metrics[64:]: must have at most 64 items",
-			writes:  1,
+		"too many metrics": {
+			body:   reportBody(metricsJSON(maxStoredMetrics+1, "a", "1")),
+			code:   422,
+			want:   "trainerStatus.metrics: Too many: 65: must have at most 64 items",
+			writes: 1,
+			kept:   metricsJSON(maxStoredMetrics, "a", "1"),
 		},
 		"empty report":       {body: `{}`, code: 200, want: `{}`},
 		"null trainerStatus": {body: `{"trainerStatus":null}`, code: 200, want: `{}`},
 		"invalid JSON":       {body: `progress`, code: 422, want: "Invalid payload"},
 		"empty body":         {body: ``, code: 422, want: "Invalid payload"},
 		"fractional percentage": {
-			body: reportBody(`"progressPercentage":4.5`),
-			code: 422,
-			want: "Invalid payload",
+			body:   reportBody(`"progressPercentage":4.5,"estimatedRemainingSeconds":7`),
+			code:   422,
+			want:   `trainerStatus.progressPercentage: Invalid value: 4.5: must be an integer`,
+			writes: 1,
+			kept:   `"estimatedRemainingSeconds":7`,
 		},
 		"percentage as a string": {
-			body: reportBody(`"progressPercentage":"45"`),
-			code: 422,
-			want: "Invalid payload",
+			body:   reportBody(`"progressPercentage":"45"`),
+			code:   422,
+			want:   `trainerStatus.progressPercentage: Invalid value: "45": must be an integer`,
+			writes: 1,
 		},
 		"invalid timestamp": {
-			body: `{"trainerStatus":{"lastUpdatedTime":"yesterday"}}`,
-			code: 422,
-			want: "Invalid payload",
+			body:   `{"trainerStatus":{"lastUpdatedTime":"yesterday"}}`,
+			code:   422,
+			want:   `trainerStatus.lastUpdatedTime: Invalid value: "yesterday"`,
+			writes: 1,
 		},
 		"percentage above 100": {
-			body: reportBody(`"progressPercentage":101`),
-			code: 422,
-			want: "status.trainerStatus.progressPercentage: Invalid value: 101: must be between 0 and 100",
+			body:   reportBody(`"progressPercentage":101`),
+			code:   422,
+			want:   `trainerStatus.progressPercentage: Invalid value: 101: must be an integer between 0 and 100`,
+			writes: 1,
+			kept:   `"progressPercentage":null`,
 		},
 		"negative percentage": {
-			body: reportBody(`"progressPercentage":-1`),
-			code: 422,
-			want: "must be between 0 and 100",
+			body:   reportBody(`"progressPercentage":-1`),
+			code:   422,
+			want:   `between 0 and 100`,
+			writes: 1,
 		},
 		"negative remaining time": {
-			body: reportBody(`"estimatedRemainingSeconds":-1`),
-			code: 422,
-			want: "status.trainerStatus.estimatedRemainingSeconds",
+			body:   reportBody(`"estimatedRemainingSeconds":-1`),
+			code:   422,
+			want:   `trainerStatus.estimatedRemainingSeconds`,
+			writes: 1,
 		},
 		"timestamp before year 1": {
-			body: `{"trainerStatus":{"lastUpdatedTime":"0000-01-01T00:00:00+01:00"}}`,
-			code: 422,
-			want: "before the year 1",
+			body:   `{"trainerStatus":{"lastUpdatedTime":"0000-01-01T00:00:00+01:00"}}`,
+			code:   422,
+			want:   `before the year 1`,
+			writes: 1,
 		},
 		"missing timestamp": {
-			body: `{"trainerStatus":{"progressPercentage":1}}`,
-			code: 422,
-			want: "lastUpdatedTime: Required value",
+			body:   `{"trainerStatus":{"progressPercentage":1}}`,
+			code:   422,
+			want:   `lastUpdatedTime: Required value`,
+			writes: 1,
+			kept:   `"progressPercentage":1`,
 		},
-		"invalid metrics are dropped": {
+		"invalid metrics": {
 			body: reportBody(`"progressPercentage":45,"metrics":[{"name":"a","value":"1"},{"name":"no value"},{"value":"1"},` +
-				`{"name":"number","value":0.5},null,"text",{"name":"` + long + `x","value":"1"},{"name":"c","value":"` + long + `x"},{"name":"b","value":"2"}]`),
-			code:    200,
-			want:    reportBody(`"progressPercentage":45,"metrics":[{"name":"a","value":"1"},{"name":"b","value":"2"}]`),
-			writes:  1,
-			warning: `trainerStatus.metrics[1] (\"no value\"): name and value must be strings of 1 to 64 characters`,
+				`{"name":"flag","value":true},null,"text",{"name":"` + long + `x","value":"1"},{"name":"c","value":"` + long + `x"},{"name":"b","value":"2"}]`),
+			code:   422,
+			want:   `trainerStatus.metrics[1]: Invalid value: {"name":"no value"}: must have a name and a value`,
+			writes: 1,
+			kept:   `"metrics":[{"name":"a","value":"1"},{"name":"b","value":"2"}],"progressPercentage":45`,
 		},
-		"metrics of the wrong type are dropped": {
-			body:    reportBody(`"progressPercentage":45,"metrics":{"loss":"0.5"}`),
-			code:    200,
-			want:    reportBody(`"progressPercentage":45`),
-			writes:  1,
-			warning: "must be a list",
+		"metrics of the wrong type": {
+			body:   reportBody(`"progressPercentage":45,"metrics":{"loss":"0.5"}`),
+			code:   422,
+			want:   `must be a list`,
+			writes: 1,
+			kept:   `"progressPercentage":45`,
 		},
 		"body too large": {
 			body: strings.Repeat(" ", maxBodyBytes) + testReportBody,
@@ -138,7 +176,7 @@ func TestResponses(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			job := builders.TrainJob("a")
+			job := builders.TrainJob("a", withProgressDeadline)
 			withFixture(t, func(t *testing.T, f *fixture) {
 				got := f.post(job, f.addJobPod(job, "a-0").token(), c.body)
 				if got.Code != c.code {
@@ -151,11 +189,13 @@ func TestResponses(t *testing.T) {
 				} else {
 					expectStatus(t, got, c.want)
 				}
-				if warning := got.Header().Get("Warning"); !strings.Contains(warning, c.warning) || (warning == "") != (c.warning == "") {
-					t.Errorf("got warning %q, want %q", warning, c.warning)
-				}
 				if n := len(f.recordedWrites()); n != c.writes {
-					t.Errorf("got %d writes, want %d", n, c.writes)
+					t.Fatalf("got %d writes, want %d", n, c.writes)
+				}
+				for _, write := range f.writes {
+					if !strings.Contains(write, c.kept) || !strings.Contains(write, `"lastProgressTime"`) {
+						t.Errorf("got write %s, want lastProgressTime and %s", write, c.kept)
+					}
 				}
 			}, job)
 		})

@@ -121,11 +121,7 @@ func TestValidationMatchesCRD(t *testing.T) {
 			t.Errorf("dry-run patch with %s: got error %v, want valid=%t", status, err, valid)
 		}
 		code, respBody := f.post(t, "a", token, `{"trainerStatus":`+status+`}`)
-		if strings.Contains(status, `"metrics"`) {
-			if kept := strings.Contains(respBody, `"metrics"`); code != http.StatusOK || kept != valid {
-				t.Errorf("POST %s: got status code %d with body %s, want 200 with metrics present=%t", status, code, respBody, valid)
-			}
-		} else if want := map[bool]int{true: http.StatusOK, false: http.StatusUnprocessableEntity}[valid]; code != want {
+		if want := map[bool]int{true: http.StatusOK, false: http.StatusUnprocessableEntity}[valid]; code != want {
 			t.Errorf("POST %s: got status code %d with body %s, want %d", status, code, respBody, want)
 		}
 	}
