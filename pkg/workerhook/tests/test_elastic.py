@@ -3,7 +3,7 @@
 import sys
 import time
 
-from cluster import PROLOGUE, TORCHRUN, TrainingTestCase, on_demand
+from cluster import PROLOGUE, TORCHRUN, TrainingTestCase, on_demand, torch_version
 
 # torchrun with an exit barrier of one second instead of 300. test/e2e.TestFrameworkExamples uses the real one.
 IMPATIENT_TORCHRUN = """
@@ -113,7 +113,11 @@ class ElasticTest(TrainingTestCase):
     def test_scale_down_during_the_save(self):
         self.start_last_save(env=SHRINKABLE)
         self.pods[1].process.terminate()
-        self.expect_pod_0_to_finish_alone()
+        if torch_version() > (2, 4):
+            self.expect_pod_0_to_finish_alone()
+        else:  # This torchrun closes the rendezvous at SIGTERM, so the controller must restart the TrainJob.
+            self.expect_failure()
+            self.assertIn("RendezvousClosedError", self.pods[0].log)
 
     @on_demand
     def test_lost_pod_during_the_save(self):
