@@ -85,6 +85,9 @@ func TestImageContents(t *testing.T) {
 	if ref := outer.Manifests[0].Annotations["org.opencontainers.image.ref.name"]; ref != "v1.2.3" {
 		t.Errorf("got tag %q, want v1.2.3", ref)
 	}
+	if name := outer.Manifests[0].Annotations["io.containerd.image.name"]; name != "docker.io/library/trainjob-controller:v1.2.3" {
+		t.Errorf("got name %q, want a fully qualified one", name)
+	}
 	inner, err := index.ImageIndex(digest)
 	if err != nil {
 		t.Fatal(err)

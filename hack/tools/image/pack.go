@@ -59,10 +59,12 @@ func pack(o options, binaries map[string]binary) (v1.Hash, error) {
 	if err != nil {
 		return v1.Hash{}, err
 	}
-	// OCI tools read the first annotation. containerd and Docker read the second.
+	// OCI tools read the first annotation. containerd and Docker read the second. containerd stores
+	// that name as it is, but expands it when it creates a container, even from another tag of the
+	// image. With a short name, it then cannot find the image.
 	err = path.AppendIndex(index, layout.WithAnnotations(map[string]string{
 		"org.opencontainers.image.ref.name": o.version,
-		"io.containerd.image.name":          o.name + ":" + o.version,
+		"io.containerd.image.name":          "docker.io/library/" + o.name + ":" + o.version,
 	}))
 	if err != nil {
 		return v1.Hash{}, err

@@ -3,6 +3,7 @@ package testbed
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
@@ -72,7 +73,7 @@ func Build(ctx context.Context, images []Image) error {
 		return err
 	}
 	builder := filepath.Join(imageDir(), "build")
-	if err := runInImageModule(ctx, "go", "build", "-o", builder, "."); err != nil {
+	if err := runInImageModule(ctx, "go", "build", "-buildvcs=false", "-o", builder, "."); err != nil {
 		return err
 	}
 	for _, image := range images {
@@ -83,8 +84,8 @@ func Build(ctx context.Context, images []Image) error {
 	return nil
 }
 
-// build writes the image's archive. A Debian image is rebuilt only if the path of its root file system has changed,
-// which happens whenever its content changes.
+// build writes the image's archive. A Debian image is rebuilt only if the builder or the path of its root file system
+// has changed. That path changes whenever its content does.
 func (i Image) build(ctx context.Context, builder string) error {
 	var root string
 	if i.Debian {
@@ -96,20 +97,25 @@ func (i Image) build(ctx context.Context, builder string) error {
 		}
 		root = strings.TrimSpace(string(out))
 	}
+	builderContent, err := os.ReadFile(builder)
+	if err != nil {
+		return err
+	}
+	inputs := fmt.Sprintf("%s %x", root, sha256.Sum256(builderContent))
 	stamp := i.Archive() + ".root"
-	if built, err := os.ReadFile(stamp); i.Debian && err == nil && string(built) == root {
+	if built, err := os.ReadFile(stamp); i.Debian && err == nil && string(built) == inputs {
 		if _, err := os.Stat(i.Archive()); err == nil {
 			return nil
 		}
 	}
-	err := runInImageModule(ctx, builder,
+	err = runInImageModule(ctx, builder,
 		"-trimpath=false", "-name", i.Name, "-version", i.Version, "-package", i.Package, "-user", i.User, "-root", root,
 		"-source", cmp.Or(i.Source, harness.SourceDir()), "-out", i.Archive(), "-platforms", "linux/"+runtime.GOARCH,
 		"-epoch", "1767225600", "-ldflags", "-s -w -X k8s.io/component-base/version.gitVersion="+i.Version)
 	if err != nil || !i.Debian {
 		return err
 	}
-	return os.WriteFile(stamp, []byte(root), 0o644)
+	return os.WriteFile(stamp, []byte(inputs), 0o644)
 }
 
 func runInImageModule(ctx context.Context, command string, args ...string) error {

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -44,13 +45,22 @@ func TestNodeLifecycle(t *testing.T) {
 	t.Log(string(out))
 }
 
-// prepareCluster builds the binaries and the image that runLifecycle needs.
+// prepareCluster builds the binaries and the images that runLifecycle needs.
 func prepareCluster() error {
 	if err := Prepare(context.Background(), os.Stderr, ""); err != nil {
 		return err
 	}
-	cmd := exec.Command("go", "run", ".", "-name", "pause", "-package", "./test/util/nodes/pause", "-user", "0:0", "-platforms", "linux/"+runtime.GOARCH,
-		"-trimpath=false", "-version", "v1.0.0", "-out", pauseArchive())
+	return errors.Join(buildPauseImage("pause"), buildPauseImage(importedImage))
+}
+
+// importedImage is the name of an image that the nodes do not have when they start.
+const importedImage = "imported"
+
+const pauseImage = "pause:v1.0.0"
+
+func buildPauseImage(name string) error {
+	cmd := exec.Command("go", "run", ".", "-name", name, "-package", "./test/util/nodes/pause", "-user", "0:0", "-platforms", "linux/"+runtime.GOARCH,
+		"-trimpath=false", "-version", "v1.0.0", "-out", imageArchive(name))
 	cmd.Dir = filepath.Join("..", "..", "..", "hack", "tools", "image")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -59,12 +69,12 @@ func prepareCluster() error {
 	return nil
 }
 
-func pauseArchive() string {
+func imageArchive(name string) string {
 	dir, err := filepath.Abs(filepath.Join("..", "..", "..", ".local", "nodes"))
 	if err != nil {
 		panic(err)
 	}
-	return filepath.Join(dir, "pause.tar")
+	return filepath.Join(dir, name+".tar")
 }
 
 // runLifecycle starts a cluster, runs pods, disconnects and reconnects a node, kills and restarts a node, and shuts down a node.
@@ -73,7 +83,7 @@ func runLifecycle(e Environment) int {
 	options.ControllerManagerFlags = []string{"--node-monitor-grace-period=20s", "--node-monitor-period=2s"}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	c, err := e.Start(ctx, Options{Cluster: options, Images: []string{pauseArchive()}, SandboxImage: "docker.io/library/pause:v1.0.0"})
+	c, err := e.Start(ctx, Options{Cluster: options, Images: []string{imageArchive("pause")}, SandboxImage: "docker.io/library/pause:v1.0.0"})
 	if err != nil {
 		return reportError(err)
 	}
@@ -81,7 +91,8 @@ func runLifecycle(e Environment) int {
 		name string
 		do   func(context.Context, *Cluster) error
 	}{
-		{"a pod runs on each node", func(ctx context.Context, c *Cluster) error { return c.runPodOnEachNode(ctx, "first") }},
+		{"a pod runs on each node", func(ctx context.Context, c *Cluster) error { return c.runPodOnEachNode(ctx, "first", pauseImage) }},
+		{"an archive starts after an import and a tag", func(ctx context.Context, c *Cluster) error { return c.runImportedImage(ctx) }},
 		{"the API server is reachable through its Service", func(ctx context.Context, c *Cluster) error { return c.callService(ctx) }},
 		{"a disconnected node becomes unreachable", func(ctx context.Context, c *Cluster) error {
 			if err := c.Disconnect(Names[1]); err != nil {
@@ -115,7 +126,7 @@ func runLifecycle(e Environment) int {
 			if err := c.StartNode(ctx, Names[0]); err != nil {
 				return err
 			}
-			return c.runPodOnEachNode(ctx, "second")
+			return c.runPodOnEachNode(ctx, "second", pauseImage)
 		}},
 		{"its new pod is reachable", func(ctx context.Context, c *Cluster) error {
 			return c.dialPod(ctx, "second-"+Names[0], isRefused)
@@ -146,13 +157,39 @@ func runLifecycle(e Environment) int {
 	return 0
 }
 
+// runImportedImage loads an archive as an administrator does in a cluster without a registry, and
+// runs it under the name that the manifests use there.
+func (c *Cluster) runImportedImage(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+
+	const tag = "registry.example.com/team/" + importedImage + ":v1.0.0"
+	for _, node := range Names {
+		socket := fmt.Sprintf("/proc/%d/root/run/containerd/containerd.sock", c.nodes[node].Process.Pid)
+		images := []string{"--address", socket, "--namespace", "k8s.io", "images"}
+		if err := run("ctr", append(images, "import", imageArchive(importedImage))...); err != nil {
+			return err
+		}
+
+		name, err := exec.CommandContext(ctx, "ctr", append(images, "list", "--quiet", "name~="+importedImage)...).Output()
+		if err != nil {
+			return fmt.Errorf("failed to list the images: %w", err)
+		}
+		if err := run("ctr", append(images, "tag", strings.TrimSpace(string(name)), tag)...); err != nil {
+			return err
+		}
+	}
+
+	return c.runPodOnEachNode(ctx, importedImage, tag)
+}
+
 // runPodOnEachNode creates a pod on each node and waits until all are running.
-func (c *Cluster) runPodOnEachNode(ctx context.Context, name string) error {
+func (c *Cluster) runPodOnEachNode(ctx context.Context, name, image string) error {
 	for _, node := range Names {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name + "-" + node}, Spec: corev1.PodSpec{
 			NodeName:                      node,
 			TerminationGracePeriodSeconds: new(int64),
-			Containers:                    []corev1.Container{{Name: "pause", Image: "pause:v1.0.0"}},
+			Containers:                    []corev1.Container{{Name: "pause", Image: image}},
 		}}
 		if _, err := c.core.CoreV1().Pods(metav1.NamespaceDefault).Create(ctx, pod, metav1.CreateOptions{}); err != nil {
 			return err
@@ -160,7 +197,8 @@ func (c *Cluster) runPodOnEachNode(ctx context.Context, name string) error {
 	}
 	for _, node := range Names {
 		err := pollUntilSuccess(ctx, func() error {
-			pod, err := c.core.CoreV1().Pods(metav1.NamespaceDefault).Get(ctx, name+"-"+node, metav1.GetOptions{})
+			// After a timeout, the error is the pod's status instead of a canceled request.
+			pod, err := c.core.CoreV1().Pods(metav1.NamespaceDefault).Get(context.WithoutCancel(ctx), name+"-"+node, metav1.GetOptions{})
 			if err != nil {
 				return err
 			}
