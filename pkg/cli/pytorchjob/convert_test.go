@@ -252,7 +252,8 @@ func TestErrors(t *testing.T) {
 		"spec.elasticPolicy.maxReplicas: Required value: only 2 of the 3":           manifest(plain + `, elasticPolicy: {}`),
 		`spec.runPolicy.cleanPodPolicy: Invalid value: "running"`:                   manifest(plain + `, runPolicy: {cleanPodPolicy: running}`),
 		"spec.runPolicy.schedulingPolicy: Forbidden: the pods name no":              manifest(plain + `, runPolicy: {schedulingPolicy: {minAvailable: 3}}`),
-		"spec.runPolicy.schedulingPolicy: Forbidden":                                manifest(plain + `, runPolicy: {schedulingPolicy: {scheduleTimeoutSeconds: 9}}`),
+		"spec.runPolicy.schedulingPolicy: Forbidden": manifest(
+			plain + `, runPolicy: {schedulingPolicy: {scheduleTimeoutSeconds: 9}}`),
 		"spec.runPolicy.schedulingPolicy.minAvailable: Invalid value: 1": manifest(
 			plain + `, runPolicy: {schedulingPolicy: {queue: q, minAvailable: 1}}`),
 		"spec.elasticPolicy: Invalid value: 3":          manifest(plain + `, elasticPolicy: {maxReplicas: 2}`),
