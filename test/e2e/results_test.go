@@ -188,7 +188,16 @@ func TestRecoveryOfNodeShutdownWithoutLimit(t *testing.T) {
 
 	// Each sidecar outlasts the main container.
 	slowSidecar := withSidecar("trap 'sleep 3; exit 0' TERM; while sleep 1; do :; done", false)
-	stopped := newResults(t, "exec python train.py forever", withoutRecovery, onNode, slowSidecar)
+	// This one also stops being ready in the meantime, as the proxy of a service mesh does.
+	drainingSidecar := func(spec *trainer.TrainingRuntimeSpec) {
+		withSidecar("trap 'sleep 2; touch /tmp/draining; sleep 6; exit 0' TERM; while sleep 1; do :; done", true)(spec)
+		firstPod(spec).InitContainers[0].ReadinessProbe = &corev1.Probe{
+			ProbeHandler:     corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: []string{"bash", "-c", "[ ! -e /tmp/draining ]"}}},
+			PeriodSeconds:    1,
+			FailureThreshold: 1,
+		}
+	}
+	stopped := newResults(t, "exec python train.py forever", withoutRecovery, onNode, drainingSidecar)
 	finished := newResults(t, "exec python train.py", withoutRecovery, onNode, slowSidecar)
 	for _, r := range []results{stopped, finished} {
 		r.trainer.NumNodes = new(int32(1))
@@ -206,6 +215,8 @@ func TestRecoveryOfNodeShutdownWithoutLimit(t *testing.T) {
 	restoreOnCleanup(t, func(ctx context.Context) error { return testCluster.StartNode(ctx, node) })
 	harness.Must(t, testCluster.ShutDownNode(node))
 
+	defer func() {
+	}()
 	stopped.expectResult(trainer.TrainJobFailed, "checkpoint-0.pt", "was stopped by a shutdown", "Training is incomplete")
 	if _, err := env.JobSet.JobsetV1alpha2().JobSets(stopped.namespace).Get(t.Context(), stopped.job, metav1.GetOptions{}); err != nil {
 		t.Errorf("the JobSet of the failed TrainJob is gone: %v", err)

@@ -29,6 +29,7 @@ type shape struct {
 	// All other events cause exactly one restart.
 	handledByJob []*event
 	// countedAsSuccess lists the events after which the Job counts the victim as succeeded, although training is incomplete.
+	// Without a backoffLimit, the TrainJob then fails even if its JobSet completes.
 	countedAsSuccess []*event
 	// relaysOutput is true if the victim's log also has the errors of the other ranks.
 	relaysOutput bool
@@ -209,6 +210,7 @@ var shapes = []shape{
 		victim:             1,
 		victimPrefix:       "a-node-0-1-",
 		peerError:          &connectionError,
+		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithLimit:    events,
 		alwaysWithoutLimit: []*event{shutdown143, nodeLost},
 	},
@@ -227,6 +229,7 @@ var shapes = []shape{
 		victim:             0,
 		victimPrefix:       "a-node-0-0-",
 		peerError:          &rendezvousError,
+		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithLimit:    []*event{evicted0, shutdown143, finishedEarly},
 		alwaysWithoutLimit: []*event{deleted},
 	},
@@ -245,6 +248,7 @@ var shapes = []shape{
 		victim:             0,
 		victimPrefix:       "a-launcher-0-0-",
 		relaysOutput:       true,
+		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithLimit:    []*event{crashed, shutdown0, finishedEarly},
 		alwaysWithoutLimit: []*event{pressure0},
 	},
@@ -255,6 +259,7 @@ var shapes = []shape{
 		victim:             1,
 		victimPrefix:       "a-node-0-1-",
 		peerError:          &connectionError,
+		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithLimit:    []*event{rejected},
 		alwaysWithoutLimit: []*event{evicted143},
 	},
@@ -265,6 +270,7 @@ var shapes = []shape{
 		victim:             1,
 		victimPrefix:       "a-node-0-1-",
 		peerError:          &connectionError,
+		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithLimit:    []*event{shutdown0},
 		alwaysWithoutLimit: []*event{finishedEarly},
 	},
@@ -275,6 +281,7 @@ var shapes = []shape{
 		victim:             1,
 		victimPrefix:       "a-node-0-1-",
 		peerError:          &connectionError,
+		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithLimit:    []*event{oomKilled},
 		alwaysWithoutLimit: []*event{crashed},
 	},
@@ -298,6 +305,7 @@ var shapes = []shape{
 		victimPrefix:       "a-node-0-1-",
 		peerError:          &connectionError,
 		rejectsLimit:       true,
+		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithoutLimit: []*event{evicted0},
 	},
 }
