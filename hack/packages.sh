@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the given Debian packages if they are missing. The history server tests use postgresql and chromium,
+# Installs the given Debian packages if they are missing. The history server tests use postgresql, pgbouncer and chromium,
 # and the preflight tests use iproute2 and nftables. Requires root and apt.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive

@@ -133,7 +133,8 @@ func TestWriteLockContention(t *testing.T) {
 }
 
 func TestBackupDuringWrites(t *testing.T) {
-	s := openStore(t, filepath.Join(t.TempDir(), "history.db"))
+	database := filepath.Join(t.TempDir(), "history.db")
+	s := openStore(t, database)
 	mustWrite(t, s, newChange("first", 1))
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -145,7 +146,7 @@ func TestBackupDuringWrites(t *testing.T) {
 		done <- err
 	}()
 	copied := filepath.Join(t.TempDir(), "backup.db")
-	err := s.Backup(t.Context(), copied)
+	err := Backup(t.Context(), database, copied)
 	stop()
 	if err := errors.Join(err, <-done); err != nil {
 		t.Fatal(err)
@@ -153,7 +154,7 @@ func TestBackupDuringWrites(t *testing.T) {
 	backup := openStore(t, copied)
 	checkIntegrity(t, backup)
 	mustGetRecord(t, backup, "first-uid")
-	if err := s.Backup(t.Context(), copied); err == nil {
+	if err := Backup(t.Context(), database, copied); err == nil {
 		t.Error("Backup() to an existing file succeeded, want an error")
 	}
 }
@@ -166,7 +167,7 @@ func TestBackupPostgreSQL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := openStore(t, database).Backup(t.Context(), "history.db"); !errors.Is(err, ErrBackupUnsupported) {
+	if err := Backup(t.Context(), database, "history.db"); !errors.Is(err, ErrBackupUnsupported) {
 		t.Errorf("got error %v, want ErrBackupUnsupported", err)
 	}
 }

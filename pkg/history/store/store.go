@@ -15,23 +15,22 @@ var files embed.FS
 
 // Store persists TrainJob history in a SQL database. It is safe for concurrent use.
 type Store struct {
-	database string
-	dialect  *dialect
-	writer   *sql.DB
-	reader   *sql.DB
+	dialect *dialect
+	writer  *sql.DB
+	reader  *sql.DB
 }
 
 var _ history.Reader = (*Store)(nil)
 
 // Open opens the database and creates or migrates its schema. database is a SQLite file path or a
-// PostgreSQL URL.
+// PostgreSQL URL. It returns an error if a newer version has migrated the database.
 func Open(ctx context.Context, database string) (*Store, error) {
 	d, writer, reader, err := open(database)
 	if err != nil {
 		return nil, fmt.Errorf("failed to open database: %w", err)
 	}
 
-	s := &Store{database: database, dialect: d, writer: writer, reader: reader}
+	s := &Store{dialect: d, writer: writer, reader: reader}
 	if err := s.migrate(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("failed to open database: %w", err), s.Close())
 	}
@@ -46,29 +45,6 @@ func (s *Store) Close() error {
 
 // Ping checks that the database is reachable.
 func (s *Store) Ping(ctx context.Context) error { return s.reader.PingContext(ctx) }
-
-// ErrBackupUnsupported is returned by Backup for a PostgreSQL database.
-var ErrBackupUnsupported = errors.New("backup is only supported for SQLite: use pg_dump to back up PostgreSQL")
-
-// Backup writes a consistent copy of a SQLite database to file, which must not exist. It does not block
-// concurrent reads and writes. For PostgreSQL, it returns ErrBackupUnsupported.
-func (s *Store) Backup(ctx context.Context, file string) error {
-	if s.dialect.backup == "" {
-		return ErrBackupUnsupported
-	}
-
-	// Use a dedicated connection: the read pool is query-only, and using the write connection would
-	// block writes.
-	db, err := openFile(s.database, "")
-	if err != nil {
-		return err
-	}
-	if _, err := db.ExecContext(ctx, s.dialect.backup, file); err != nil {
-		return errors.Join(fmt.Errorf("failed to write backup to %s: %w", file, err), db.Close())
-	}
-
-	return db.Close()
-}
 
 // inTx runs fn in a write transaction and commits it if fn succeeds.
 func (s *Store) inTx(ctx context.Context, fn func(*sql.Tx) error) error {

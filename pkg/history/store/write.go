@@ -51,13 +51,15 @@ func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected hi
 		w := &rowWriter{tx: tx}
 		var err error
 
-		// The prepared statements are closed when the transaction ends.
+		// Close the statements before the transaction ends, when a pooler gives their session to another client.
 		if w.jobStmt, err = tx.PrepareContext(ctx, upsertJobSQL); err != nil {
 			return err
 		}
+		defer w.jobStmt.Close()
 		if w.objectStmt, err = tx.PrepareContext(ctx, upsertObjectSQL); err != nil {
 			return err
 		}
+		defer w.objectStmt.Close()
 
 		for i := range rows {
 			if err := w.write(ctx, &rows[i]); err != nil {

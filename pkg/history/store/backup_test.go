@@ -1,0 +1,130 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// readDir returns the content of each file in a directory.
+func readDir(t *testing.T, dir string) map[string]string {
+	t.Helper()
+
+	entries, err := os.ReadDir(dir)
+	must(t, err)
+	files := map[string]string{}
+	for _, entry := range entries {
+		data, err := os.ReadFile(filepath.Join(dir, entry.Name()))
+		must(t, err)
+		files[entry.Name()] = string(data)
+	}
+
+	return files
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(data []byte) (int, error) { return f(data) }
+
+// SIGPIPE and SIGKILL run no cleanup, so the temporary copy must not have a name while it has data.
+func TestStreamBackupLeavesNoCopy(t *testing.T) {
+	database, tempDir := filepath.Join(t.TempDir(), "history.db"), t.TempDir()
+	mustWrite(t, openStore(t, database), newChange("a", 1))
+
+	var streamed bytes.Buffer
+	must(t, StreamBackup(t.Context(), database, tempDir, writerFunc(func(data []byte) (int, error) {
+		if files := readDir(t, tempDir); len(files) > 0 {
+			t.Errorf("got %d temporary files during the backup, want none", len(files))
+		}
+		return streamed.Write(data)
+	})))
+
+	restored := filepath.Join(t.TempDir(), "history.db")
+	must(t, os.WriteFile(restored, streamed.Bytes(), 0o600))
+	s := openStore(t, restored)
+	checkIntegrity(t, s)
+	mustGetRecord(t, s, "a-uid")
+
+	err := StreamBackup(t.Context(), database, tempDir, writerFunc(func([]byte) (int, error) { return 0, io.ErrClosedPipe }))
+	if files := readDir(t, tempDir); !errors.Is(err, io.ErrClosedPipe) || len(files) > 0 {
+		t.Errorf("got error %v and %d temporary files after an interruption, want ErrClosedPipe and none", err, len(files))
+	}
+}
+
+func TestBackupRejectsOtherFiles(t *testing.T) {
+	for name, create := range map[string]func(path string){
+		"an empty file": func(path string) { must(t, os.WriteFile(path, nil, 0o644)) },
+		"a text file":   func(path string) { must(t, os.WriteFile(path, []byte(strings.Repeat("text\n", 100)), 0o644)) },
+		"another database": func(path string) {
+			db, err := openFile(path, "")
+			must(t, err)
+			_, err = db.Exec("CREATE TABLE jobs (id INTEGER)")
+			must(t, errors.Join(err, db.Close()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			path := filepath.Join(dir, "file")
+			create(path)
+			before := readDir(t, dir)
+
+			for _, err := range []error{Backup(t.Context(), path, path+".backup"), StreamBackup(t.Context(), path, dir, io.Discard)} {
+				if err == nil || !strings.Contains(err.Error(), "invalid --database") {
+					t.Errorf("got error %v, want one about --database", err)
+				}
+			}
+			if after := readDir(t, dir); len(after) != 1 || after["file"] != before["file"] {
+				t.Errorf("the file has changed, or the directory has %d files instead of 1", len(after))
+			}
+		})
+	}
+}
+
+func TestBackupOfStoppedServer(t *testing.T) {
+	database, backup := filepath.Join(t.TempDir(), "history.db"), filepath.Join(t.TempDir(), "backup.db")
+	s := openStore(t, database)
+	mustWrite(t, s, newChange("a", 1))
+	must(t, s.Close())
+
+	must(t, Backup(t.Context(), database, backup))
+	if files := readDir(t, filepath.Dir(backup)); len(files) != 1 {
+		t.Errorf("the backup has %d files, want 1", len(files))
+	}
+	mustGetRecord(t, openStore(t, backup), "a-uid")
+}
+
+func TestFilesArePrivate(t *testing.T) {
+	dir := t.TempDir()
+	database := filepath.Join(dir, "history.db")
+	mustWrite(t, openStore(t, database), newChange("a", 1))
+	must(t, Backup(t.Context(), database, filepath.Join(dir, "backup.db")))
+
+	expectPrivate := func(names ...string) {
+		t.Helper()
+		for _, name := range names {
+			info, err := os.Stat(filepath.Join(dir, name))
+			must(t, err)
+			if info.Mode() != 0o600 {
+				t.Errorf("%s has the mode %v, want 0600", name, info.Mode())
+			}
+		}
+	}
+	expectPrivate("history.db", "history.db-wal", "history.db-shm", "backup.db")
+
+	for _, suffix := range []string{"", "-wal", "-shm"} {
+		must(t, os.Chmod(database+suffix, 0o644))
+	}
+	openStore(t, database)
+	expectPrivate("history.db", "history.db-wal", "history.db-shm")
+}
