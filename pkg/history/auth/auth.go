@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
@@ -51,6 +53,15 @@ var (
 	PodLogs = Resource{Name: "pods", Subresource: "log"}
 )
 
+// Namespace identifies a namespace. Its UID distinguishes it from earlier and later ones with the same name.
+type Namespace struct {
+	Name string
+	UID  types.UID
+}
+
+// AllNamespaces selects cluster-wide permissions.
+var AllNamespaces = Namespace{}
+
 // Loopback grants full access to clients on the same host, such as kubectl port-forward, and denies
 // all other clients.
 type Loopback struct{}
@@ -66,7 +77,7 @@ func (Loopback) Authenticate(r *http.Request) (*User, error) {
 }
 
 // CanGet always returns true.
-func (Loopback) CanGet(context.Context, *User, Resource, string) (bool, error) { return true, nil }
+func (Loopback) CanGet(context.Context, *User, Resource, Namespace) (bool, error) { return true, nil }
 
 // IsLoopback reports whether address, with or without a port, is localhost or a loopback IP address.
 func IsLoopback(address string) bool {

@@ -35,7 +35,7 @@ func TestAuthenticateLoopbackOnly(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if all, err := authorizer.CanGet(t.Context(), user, TrainJobs, ""); !all || err != nil {
+			if all, err := authorizer.CanGet(t.Context(), user, TrainJobs, AllNamespaces); !all || err != nil {
 				t.Errorf("CanGet() = %t, %v; want true", all, err)
 			}
 		})

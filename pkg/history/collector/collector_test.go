@@ -42,6 +42,9 @@ type fixture struct {
 	store *faultyStore
 
 	namespaces cache.SharedIndexInformer
+	// liveNamespaces and namespaceErr are the responses of the API server.
+	liveNamespaces map[string]*corev1.Namespace
+	namespaceErr   error
 }
 
 type faultyStore struct {
@@ -80,7 +83,11 @@ func newFixture(t *testing.T) *fixture {
 		Pods:       kube.Core().V1().Pods(),
 	}
 	f.namespaces = informers.Namespaces.Informer()
-	f.Collector, err = New(Config{Informers: informers, Store: f.store, Clock: f.clock, Interval: time.Second})
+	f.liveNamespaces = map[string]*corev1.Namespace{}
+	getNamespace := func(_ context.Context, name string) (*corev1.Namespace, error) {
+		return f.liveNamespaces[name], f.namespaceErr
+	}
+	f.Collector, err = New(Config{Informers: informers, GetNamespace: getNamespace, Store: f.store, Clock: f.clock, Interval: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,9 +95,10 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-// setNamespace adds a namespace to the informer cache.
+// setNamespace adds a namespace to the API server and the informer cache.
 func (f *fixture) setNamespace(namespace *corev1.Namespace) {
 	f.Helper()
+	f.liveNamespaces[namespace.Name] = namespace
 	if err := f.namespaces.GetStore().Add(namespace); err != nil {
 		f.Fatal(err)
 	}

@@ -114,7 +114,7 @@ func (headerAuthorizer) Authenticate(r *http.Request) (*auth.User, error) {
 	return &auth.User{Name: r.Header.Get("User")}, nil
 }
 
-func (headerAuthorizer) CanGet(_ context.Context, user *auth.User, _ auth.Resource, _ string) (bool, error) {
+func (headerAuthorizer) CanGet(_ context.Context, user *auth.User, _ auth.Resource, _ auth.Namespace) (bool, error) {
 	return user.Name != "unauthorized", nil
 }
 
@@ -158,8 +158,8 @@ type podLogAuthorizer struct {
 	namespace string
 }
 
-func (a podLogAuthorizer) CanGet(_ context.Context, _ *auth.User, resource auth.Resource, namespace string) (bool, error) {
-	return resource == auth.TrainJobs || namespace == a.namespace, nil
+func (a podLogAuthorizer) CanGet(_ context.Context, _ *auth.User, resource auth.Resource, namespace auth.Namespace) (bool, error) {
+	return resource == auth.TrainJobs || namespace.Name == a.namespace, nil
 }
 
 func TestLogPermissions(t *testing.T) {
@@ -211,11 +211,11 @@ type namespaceAuthorizer struct {
 	allowed, unavailable []string
 }
 
-func (a namespaceAuthorizer) CanGet(_ context.Context, _ *auth.User, _ auth.Resource, namespace string) (bool, error) {
-	if slices.Contains(a.unavailable, namespace) {
+func (a namespaceAuthorizer) CanGet(_ context.Context, _ *auth.User, _ auth.Resource, namespace auth.Namespace) (bool, error) {
+	if slices.Contains(a.unavailable, namespace.Name) {
 		return false, errors.New("connection refused")
 	}
-	return slices.Contains(a.allowed, namespace), nil
+	return slices.Contains(a.allowed, namespace.Name), nil
 }
 
 func TestNamespacePermissions(t *testing.T) {

@@ -234,6 +234,50 @@ func TestHistoryRecreatedNamespace(t *testing.T) {
 	}
 }
 
+// The first team's permission is cached, and the server's watch still shows its namespace.
+func TestHistoryRecreatedNamespaceWithLateWatch(t *testing.T) {
+	t.Parallel()
+	proxy := harness.NewAPIProxy(t, env.Config, nil)
+	server := startHistoryServerBehind(t, proxy, t.TempDir())
+	const namespace = "reassigned"
+	env.Kubectl(t, "create", "namespace", namespace)
+	env.NewRuntime(t, namespace, builders.TorchSpec())
+
+	// The first team's account outlives the namespace.
+	home := env.Namespace(t)
+	first := tenant{namespace: namespace, token: viewerToken(t, home)}
+	env.Kubectl(t, "-n", namespace, "create", "rolebinding", "first", "--clusterrole=view", "--serviceaccount="+home+":reader")
+	waitForAccess(t, namespace, "--as=system:serviceaccount:"+home+":reader")
+	oldJob := server.createAndWaitForRecord(t, first, "first-team")
+
+	proxy.Hold("namespaces")
+	env.DeleteNamespace(t, namespace)
+	env.Kubectl(t, "create", "namespace", namespace)
+	second := newTenant(t, namespace)
+	newJob := env.NewTrainJob(t, namespace, "second-team", builders.Suspend(true))
+
+	adminNamespace := env.Namespace(t)
+	env.Kubectl(t, "create", "clusterrolebinding", "late-watch-admin", "--clusterrole=view", "--serviceaccount="+adminNamespace+":reader")
+	server.waitForRecord(t, viewerToken(t, adminNamespace), namespace, newJob.Name, func(*history.Record) string { return "" })
+
+	expectHidden := func(when string, user tenant, name string, uid types.UID) {
+		t.Helper()
+		for _, path := range []string{"/api/v1/jobs", "/api/v1/jobs/" + string(uid), "/api/v1/namespaces/" + namespace + "/jobs/" + name} {
+			code, body, err := server.get(t.Context(), user.token, path)
+			if err != nil || code != http.StatusOK && code != http.StatusNotFound || bytes.Contains(body, []byte(name)) {
+				t.Errorf("%s, GET %s by the other team: got %d (error: %v), want no %s: %.200s", when, path, code, err, name, body)
+			}
+		}
+	}
+	expectHidden("while the watch is behind", second, oldJob.Name, oldJob.UID)
+	expectHidden("while the watch is behind", first, newJob.Name, newJob.UID)
+
+	proxy.Release("namespaces")
+	server.waitForRecord(t, second.token, namespace, newJob.Name, func(*history.Record) string { return "" })
+	expectHidden("after the watch has caught up", second, oldJob.Name, oldJob.UID)
+	expectHidden("after the watch has caught up", first, newJob.Name, newJob.UID)
+}
+
 func TestHistoryOmitCommands(t *testing.T) {
 	t.Parallel()
 	server := startHistoryServer(t, t.TempDir(), "--omit-commands")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/apiserver/pkg/authentication/authenticatorfactory"
@@ -23,6 +24,7 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/trainjob/controller/pkg/history/auth"
+	"github.com/trainjob/controller/pkg/history/namespaces"
 	"github.com/trainjob/controller/pkg/util/httpserver"
 )
 
@@ -30,6 +32,8 @@ const (
 	cacheTTL = time.Minute
 	// maxKnownCredentials bounds the set of credentials that are exempt from rate limiting.
 	maxKnownCredentials = 10_000
+	// maxDecisions bounds the cache of authorization decisions.
+	maxDecisions = 8192
 	// maxAuthorizations is the maximum number of concurrent SubjectAccessReviews across all tenants.
 	maxAuthorizations = 1024
 )
@@ -56,6 +60,9 @@ type Authorizer struct {
 	// rate limiter, so that a burst of requests does not affect authenticated users, even if they
 	// connect through the same proxy.
 	known *lru.Cache
+	// decisions holds the results of CanGet by the hash of its arguments.
+	decisions    *cache.LRUExpireCache
+	getNamespace namespaces.Getter
 }
 
 // New returns an Authorizer for the cluster in config. It reloads the CA bundles until ctx is canceled.
@@ -104,15 +111,18 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 		reviews:       httpserver.NewReviewLimiter(),
 		accessReviews: httpserver.NewSemaphore(maxAuthorizations, auth.MaxConcurrentReviews, 0),
 		known:         lru.New(maxKnownCredentials),
+		decisions:     cache.NewLRUExpireCache(maxDecisions),
+	}
+	if a.getNamespace, err = namespaces.NewGetter(config); err != nil {
+		return nil, err
 	}
 	if a.authenticator, _, err = authn.New(); err != nil {
 		return nil, err
 	}
 
+	// This authorizer's cache is disabled, because it identifies a namespace only by its name.
 	a.authorizer, err = authorizerfactory.DelegatingAuthorizerConfig{
 		SubjectAccessReviewClient: client.AuthorizationV1(),
-		AllowCacheTTL:             cacheTTL,
-		DenyCacheTTL:              cacheTTL,
 		WebhookRetryBackoff:       backoff,
 	}.New()
 	if err != nil {
@@ -168,8 +178,25 @@ func (a *Authorizer) Authenticate(r *http.Request) (*auth.User, error) {
 	return &auth.User{Name: info.GetName(), UID: info.GetUID(), Groups: info.GetGroups(), Extra: info.GetExtra()}, nil
 }
 
-// CanGet reports whether u can get resource in namespace. An empty namespace means all namespaces.
-func (a *Authorizer) CanGet(ctx context.Context, u *auth.User, resource auth.Resource, namespace string) (bool, error) {
+// CanGet reports whether u can get resource in namespace. It returns false if the namespace's name
+// now belongs to a namespace with another UID. It caches each decision for one minute.
+func (a *Authorizer) CanGet(ctx context.Context, u *auth.User, resource auth.Resource, namespace auth.Namespace) (bool, error) {
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", *u, resource, namespace))
+	if allowed, found := a.decisions.Get(key); found {
+		return allowed.(bool), nil
+	}
+
+	allowed, err := a.review(ctx, u, resource, namespace)
+	if err != nil {
+		return false, err
+	}
+	a.decisions.Add(key, allowed, cacheTTL)
+
+	return allowed, nil
+}
+
+// review asks the API server for the decision of CanGet.
+func (a *Authorizer) review(ctx context.Context, u *auth.User, resource auth.Resource, namespace auth.Namespace) (bool, error) {
 	release, ok := a.accessReviews.Acquire(ctx, u.Tenant())
 	if !ok {
 		if err := ctx.Err(); err != nil {
@@ -186,11 +213,24 @@ func (a *Authorizer) CanGet(ctx context.Context, u *auth.User, resource auth.Res
 		APIGroup:        resource.Group,
 		Resource:        resource.Name,
 		Subresource:     resource.Subresource,
-		Namespace:       namespace,
+		Namespace:       namespace.Name,
 	})
 	if err != nil {
-		return false, fmt.Errorf("failed to check the permissions of %s in namespace %q: %w", u.Name, namespace, err)
+		return false, fmt.Errorf("failed to check the permissions of %s in namespace %q: %w", u.Name, namespace.Name, err)
+	}
+	if decision != authorizer.DecisionAllow {
+		return false, nil
+	}
+	if namespace == auth.AllNamespaces {
+		return true, nil
 	}
 
-	return decision == authorizer.DecisionAllow, nil
+	// The name may have passed to another team, whose RoleBinding has allowed the request. If the
+	// namespace still exists after the review, the review was about that namespace.
+	live, err := a.getNamespace(ctx, namespace.Name)
+	if err != nil {
+		return false, err
+	}
+
+	return live != nil && live.UID == namespace.UID, nil
 }
