@@ -1,8 +1,10 @@
 package progress
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -29,13 +31,18 @@ func startReplicas(t *testing.T, e *harness.Env, isSlow func(path string) bool) 
 	t.Helper()
 	proxy := harness.NewAPIProxy(t, e.Config, func(next http.RoundTripper) http.RoundTripper {
 		return harness.RoundTripperFunc(func(request *http.Request) (*http.Response, error) {
-			if strings.HasSuffix(request.URL.Path, "/status") && isSlow(request.URL.Path) {
-				select {
-				case <-time.After(slowWrite):
-				case <-request.Context().Done():
-					return nil, request.Context().Err()
-				}
+			if !strings.HasSuffix(request.URL.Path, "/status") || !isSlow(request.URL.Path) {
+				return next.RoundTrip(request)
 			}
+
+			body, err := io.ReadAll(request.Body)
+			time.Sleep(slowWrite)
+			// The proxy does not cancel a write whose client has timed out, as the API server would. The
+			// writes of reports are those without a resourceVersion.
+			if err != nil || !bytes.Contains(body, []byte(`"resourceVersion"`)) {
+				return nil, context.DeadlineExceeded
+			}
+			request.Body = io.NopCloser(bytes.NewReader(body))
 			return next.RoundTrip(request)
 		})
 	})
