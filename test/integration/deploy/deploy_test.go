@@ -84,15 +84,18 @@ func TestInstall(t *testing.T) {
 // expectNestedManagedFieldsRejected checks that an update cannot make TrainJobs unlistable.
 func expectNestedManagedFieldsRejected(t *testing.T, namespace, name string) {
 	t.Helper()
-	harness.Eventually(t, harness.Timeout, func() string {
-		job := env.TrainJob(t, namespace, name)
-		job.ManagedFields = append(job.ManagedFields, harness.NestedManagedFields(trainer.SchemeGroupVersion.String(), harness.UnlistableDepth))
-		_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Update(t.Context(), job, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
-		if !strings.Contains(fmt.Sprint(err), "trainjob-managed-fields") {
-			return fmt.Sprintf("got error %v, want a rejection by the admission policy", err)
-		}
-		return ""
-	})
+	// Large metadata goes to the webhook that limits the size before it reaches the policy.
+	for depth, want := range map[int]string{1000: "trainjob-managed-fields", harness.UnlistableDepth: "mutate-trainjob"} {
+		harness.Eventually(t, harness.Timeout, func() string {
+			job := env.TrainJob(t, namespace, name)
+			job.ManagedFields = append(job.ManagedFields, harness.NestedManagedFields(trainer.SchemeGroupVersion.String(), depth))
+			_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Update(t.Context(), job, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
+			if !strings.Contains(fmt.Sprint(err), want) {
+				return fmt.Sprintf("got error %v for %d levels, want a rejection by %s", err, depth, want)
+			}
+			return ""
+		})
+	}
 }
 
 // expectIdempotentApply applies a directory or file twice. It checks that the first apply has no warnings and the
