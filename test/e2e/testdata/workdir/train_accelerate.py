@@ -1,7 +1,7 @@
 import accelerate
 import torch
 
-accelerator = accelerate.Accelerator(cpu=True)
+accelerator = accelerate.Accelerator()
 model = torch.nn.Linear(4, 1)
 model, optimizer = accelerator.prepare(model, torch.optim.SGD(model.parameters(), lr=0.01))
 for _ in range(3):
