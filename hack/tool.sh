@@ -10,9 +10,11 @@ case $tool in
 actionlint) version=1.7.12 go_package=github.com/rhysd/actionlint/cmd/actionlint ;;
 golangci-lint) version=2.12.2 go_package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
 helm-docs) version=1.14.2 go_package=github.com/norwoodj/helm-docs/cmd/helm-docs ;;
+mypy) version=2.3.0 go_package= ;;
 ruff) version=0.16.9 go_package= ;;
+shellcheck) version=0.11.0 go_package= ;;
 *)
-  echo "Unknown tool \"$tool\": must be actionlint, golangci-lint, helm-docs or ruff." >&2
+  echo "Unknown tool \"$tool\": must be actionlint, golangci-lint, helm-docs, mypy, ruff or shellcheck." >&2
   exit 2
   ;;
 esac
