@@ -36,10 +36,10 @@ var patternErrors = []struct {
 }{
 	{regexp: windowsPathRegexp, fix: "separate directories with / and omit a leading dot, as in /data/raw (for a literal asterisk, write [*])"},
 	{regexp: regexp.MustCompile(`^!?[\s\pZ]`), fix: "remove the white space before the path"},
-	{regexp: regexp.MustCompile(`[^\\][\s\pZ]#`), fix: `move the comment to a line of its own (for a literal #, write \#)`},
+	{regexp: regexp.MustCompile(`[^\\][\s\pZ]#|/#\s`), fix: `move the comment to a line of its own (for a literal #, write \#)`},
 	{regexp: regexp.MustCompile(`(^!?|/)\.\.?(/| *$)|//`), fix: "write the path from the top directory without ., .. or //, as in /data/raw"},
 	{regexp: regexp.MustCompile(`(\t|[^\PZ ]) *$`), fix: "remove the white space after the path"},
-	{regexp: regexp.MustCompile(`^!?(".*"|'.*') *$`), fix: "remove the quotes"},
+	{regexp: regexp.MustCompile(`^!?/?(".*"|'.*')/? *$`), fix: "remove the quotes"},
 }
 
 // overrides holds the patterns that take precedence over git's.
@@ -64,7 +64,7 @@ func loadOverrides(root string, s spelling) (*overrides, error) {
 	o := &overrides{rules: newRules(s), parents: sets.New[string]()}
 	o.add(defaultPatterns, "")
 	for i, line := range strings.Split(text, "\n") {
-		if err := o.addLine(line); err != nil {
+		if err := o.addLine(root, line); err != nil {
 			return nil, fmt.Errorf("invalid pattern %#q in line %d of %s: %w", strings.TrimRight(line, "\r"), i+1, IgnoreFile, err)
 		}
 	}
@@ -72,8 +72,8 @@ func loadOverrides(root string, s spelling) (*overrides, error) {
 	return o, nil
 }
 
-// addLine adds a line of IgnoreFile. The error describes how to fix it.
-func (o *overrides) addLine(line string) error {
+// addLine adds a line of the IgnoreFile in root. The error describes how to fix it.
+func (o *overrides) addLine(root, line string) error {
 	pattern := strings.TrimRight(line, "\r")
 	trimmed := strings.TrimSpace(pattern)
 	if trimmed == "" || strings.HasPrefix(trimmed, "#") {
@@ -84,6 +84,11 @@ func (o *overrides) addLine(line string) error {
 		if e.regexp.MatchString(pattern) {
 			return errors.New(e.fix)
 		}
+	}
+
+	isAbsolute := strings.HasPrefix(strings.TrimPrefix(pattern, "!"), filepath.ToSlash(root)+"/")
+	if isAbsolute && !exists(filepath.Join(root, root)) {
+		return fmt.Errorf("remove %s from the start, because a path begins at the top directory", root)
 	}
 
 	o.add(line, "")

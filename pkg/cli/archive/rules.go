@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"strings"
@@ -24,6 +25,11 @@ func decodeRules(file string, content []byte) (string, error) {
 	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
 	if err != nil {
 		return "", fmt.Errorf("failed to decode %s (%w): save it as UTF-8", file, err)
+	}
+
+	// A line of UTF-8 at the end of UTF-16 decodes to other letters, together with its line ending.
+	if newline := []byte("\n"); bytes.HasSuffix(content, newline) && !bytes.HasSuffix(decoded, newline) {
+		return "", fmt.Errorf("the last line of %s is not in UTF-16, like the others: save the file as UTF-8, and retype the lines that >> has appended", file)
 	}
 
 	for i, line := range strings.Split(string(decoded), "\n") {

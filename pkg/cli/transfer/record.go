@@ -1,7 +1,9 @@
 package transfer
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -26,14 +28,31 @@ func (r *receiver) recordResult(target string) {
 	if r.record == nil {
 		err = r.openRecord()
 	}
-	if err == nil {
-		err = r.record.add(target)
+	for _, name := range append(r.created, target) {
+		if err == nil {
+			err = r.record.add(name)
+		}
 	}
+	r.created = nil
 
 	if err != nil {
 		r.record.close()
 		r.warn(fmt.Sprintf("cannot list the results (%v), so run would upload them: keep them outside of your project, or add them to %s",
 			err, archive.IgnoreFile))
+	}
+}
+
+// missingDirectories returns the paths from a directory to itself and to its parents, as far as they
+// do not exist.
+func missingDirectories(dir string) []string {
+	var missing []string
+	for up := "."; ; up = filepath.Join(up, "..") {
+		name := filepath.Join(dir, up)
+		if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) || name == filepath.Dir(name) {
+			return missing
+		}
+
+		missing = append(missing, up)
 	}
 }
 

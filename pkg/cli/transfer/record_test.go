@@ -19,13 +19,14 @@ func TestResultsAreNotUploaded(t *testing.T) {
 
 	const allOfOut = `out/[a] "é" out/latest out/step-5/model.pt `
 	for name, tc := range map[string]struct{ before, source, dest, after, dir, uploaded, omitted string }{
-		"a directory":         {source: "out", omitted: "out/"},
-		"a file":              {source: "out/step-5/model.pt", omitted: "model.pt"},
-		"under another name":  {source: "last.pt", dest: "conf/best.pt", omitted: "conf/best.pt"},
-		"everything":          {source: ".", omitted: "conf/saved.yaml last.pt out/"},
-		"an uploaded file":    {source: "train.py"},
-		"a moved directory":   {source: "out", after: "mv out conf/old", omitted: "conf/old/"},
-		"a deleted directory": {source: "out", after: "rm -r out; mkdir out; touch out/latest", uploaded: "out/latest "},
+		"a directory":          {source: "out", omitted: "out/"},
+		"a file":               {source: "out/step-5/model.pt", omitted: "model.pt"},
+		"under another name":   {source: "last.pt", dest: "conf/best.pt", omitted: "conf/best.pt"},
+		"into new directories": {source: "last.pt", dest: "conf/out/step-5/model.pt", omitted: "conf/out/"},
+		"everything":           {source: ".", omitted: "conf/saved.yaml last.pt out/"},
+		"an uploaded file":     {source: "train.py"},
+		"a moved directory":    {source: "out", after: "mv out conf/old", omitted: "conf/old/"},
+		"a deleted directory":  {source: "out", after: "rm -r out; mkdir out; touch out/latest", uploaded: "out/latest "},
 		"an existing directory": {
 			before: "mkdir out; touch out/mine", source: "out", uploaded: "out/mine ", omitted: `out/[a] "é" out/latest out/step-5/`,
 		},

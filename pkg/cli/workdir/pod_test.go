@@ -75,6 +75,24 @@ spec:
 	}
 }
 
+func TestHelperPodStartsWithoutSecret(t *testing.T) {
+	template := decodeYAML[corev1.PodTemplateSpec](t, `
+spec:
+  containers:
+  - name: node
+    env:
+    - {name: PATH, value: /opt/bin}
+    - {name: TOKEN, valueFrom: {secretKeyRef: {name: run, key: TOKEN}}}
+    - {name: PYTHONPATH, valueFrom: {secretKeyRef: {name: run, key: PYTHONPATH}}}`)
+	want := decodeYAML[[]corev1.EnvVar](t, `
+- {name: PATH, value: /opt/bin}
+- {name: PYTHONPATH, valueFrom: {secretKeyRef: {name: run, key: PYTHONPATH, optional: true}}}`)
+
+	if diff := cmp.Diff(*want, (Helper{Command: "cp"}).newPod(template, nil).Spec.Containers[0].Env); diff != "" {
+		t.Errorf("unexpected variables (-want +got):\n%s", diff)
+	}
+}
+
 func TestHelperPodMounts(t *testing.T) {
 	for writable, want := range map[bool]string{
 		false: "[/trainjob/code/out:ro /opt:ro /trainjob/workdir:ro]",
