@@ -77,7 +77,7 @@ func TestGolden(t *testing.T) {
 		"from-cluster": `{apiVersion: kubeflow.org/v1, kind: PyTorchJob, status: {startTime: now},
 			metadata: {name: bert, namespace: nlp, uid: u, resourceVersion: "7", labels: {kueue.x-k8s.io/queue-name: q},
 				annotations: {team: nlp, kubectl.kubernetes.io/last-applied-configuration: x}},
-			spec: {nprocPerNode: "4", runPolicy: {suspend: true, backoffLimit: 2, activeDeadlineSeconds: 900, ttlSecondsAfterFinished: 600,
+			spec: {nprocPerNode: "4", runPolicy: {suspend: true, backoffLimit: 2, ttlSecondsAfterFinished: 600,
 				cleanPodPolicy: None, schedulingPolicy: {queue: research, priorityClass: high}}, ` +
 			uniform(`{containers: [{name: logs, image: logs}, {name: pytorch, image: x, command: [torchrun, train.py],
 				ports: [{name: pytorchjob-port, containerPort: 23456}], resources: {limits: {nvidia.com/gpu: 4}},
@@ -165,14 +165,15 @@ func TestSharedMemory(t *testing.T) {
 
 func TestHostnames(t *testing.T) {
 	for argument, want := range map[string]string{
-		"--master=bert-master-0:23456":        "--master=bert-node-0-0.bert:23456",
-		"bert-worker-0,bert-worker-1.nlp.svc": "bert-node-0-1.bert,bert-node-0-2.bert.nlp.svc",
-		"${HOST:-bert-master-0}":              "${HOST:-bert-node-0-0.bert}",
-		"albert-master-0 my-bert-worker-0":    "albert-master-0 my-bert-worker-0",
-		"tcp://bert-master-0/bert-master-0":   "tcp://bert-node-0-0.bert/bert-master-0",
-		"bert-worker-logs bert-master":        "bert-worker-logs bert-master",
-		"bert-worker-$i-0.bert":               "bert-worker-$i-0.bert",
-		"${JOB}-master-0-0.${JOB}":            "${JOB}-master-0-0.${JOB}",
+		"--master=bert-master-0:23456":            "--master=bert-node-0-0.bert:23456",
+		"bert-worker-0,bert-worker-1.nlp.svc":     "bert-node-0-1.bert,bert-node-0-2.bert.nlp.svc",
+		"${HOST:-bert-master-0}":                  "${HOST:-bert-node-0-0.bert}",
+		"albert-master-0 my-bert-worker-0":        "albert-master-0 my-bert-worker-0",
+		"tcp://bert-master-0/bert-master-0":       "tcp://bert-node-0-0.bert/bert-master-0",
+		"s3://bert-master-0/a ./bert-master-0.pt": "s3://bert-master-0/a ./bert-master-0.pt",
+		"bert-worker-logs bert-master":            "bert-worker-logs bert-master",
+		"bert-worker-$i-0.bert":                   "bert-worker-$i-0.bert",
+		"${JOB}-master-0-0.${JOB}":                "${JOB}-master-0-0.${JOB}",
 	} {
 		got := mustConvert(t, manifest(withContainer(fmt.Sprintf("args: [%q]", argument)))).Job.Spec.Trainer.Args[0]
 		if got != want {

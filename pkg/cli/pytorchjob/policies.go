@@ -12,7 +12,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/validation"
 )
@@ -34,9 +36,14 @@ func (c *converter) convertRunPolicy() {
 	spec.TTLSecondsAfterFinished = policy.TTLSecondsAfterFinished
 	spec.ActiveDeadlineSeconds = policy.ActiveDeadlineSeconds
 
-	if policy.ActiveDeadlineSeconds != nil {
-		c.warn(runPolicyPath.Child("activeDeadlineSeconds"),
-			"the TrainJob can now run out of time while it is suspended or queued, unless the controller has --active-deadline-from=resume")
+	if deadline := policy.ActiveDeadlineSeconds; deadline != nil {
+		const change = "the TrainJob can now run out of time while it is suspended or queued, unless the controller has --active-deadline-from=resume"
+		path := runPolicyPath.Child("activeDeadlineSeconds")
+		if ptr.Deref(policy.Suspend, false) || metav1.HasLabel(c.source.ObjectMeta, trainer.LabelKueueQueueName) {
+			c.reject(path, *deadline, "%s; remove it, and then set the TrainJob's spec.activeDeadlineSeconds to allow for the wait", change)
+		} else {
+			c.warn(path, "%s", change)
+		}
 	}
 
 	switch policy.CleanPodPolicy {

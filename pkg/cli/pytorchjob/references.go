@@ -22,11 +22,13 @@ const computedIndex = `[${%"'` + "`" + `]|$`
 var (
 	rendezvousFlagRegexp = regexp.MustCompile(`--rdzv[-_](endpoint|backend)`)
 	// computedHostRegexp matches a replica's name that starts with a variable, as in ${JOB}-master-0.
-	computedHostRegexp = regexp.MustCompile(`([})]|\$\w+)-(master|worker)-(\d+\b|` + computedIndex + `)`)
+	computedHostRegexp = regexp.MustCompile(`([})]|\$\w+)-(master-0\b|(master|worker)-(` + computedIndex + `)|worker-\d+\b)`)
 	// convertedHostRegexp matches the end of a host name in a TrainJob that keeps both templates.
 	convertedHostRegexp = regexp.MustCompile(`-(master|worker)-[^\s.,]+-0\.`)
-	// ownNameRegexp matches the usual ways in which a pod reads its own name.
-	ownNameRegexp = regexp.MustCompile(`\$[{(]?HOSTNAME|\$\(hostname\b|^metadata\.name$`)
+	// notHostRegexp matches what makes such a name a file or a run's label, as in /logs/${RUN}-worker-$RANK.
+	notHostRegexp = regexp.MustCompile(`[^/]/\$\{?\w+\}?-|-worker-\$[{(]?\w*RANK`)
+	// bucketRegexp matches the scheme of a URL that starts with a bucket, not a host.
+	bucketRegexp = regexp.MustCompile(`^(s3a?|gs|hf)://`)
 )
 
 // hostname returns the DNS name of the pod with the given index.
@@ -63,7 +65,8 @@ func (c *converter) convertReferences(group *podGroup) {
 				return trainer.ContainerNode
 			}
 		case "command", "args", "value", "host":
-			if name := computedHostRegexp.FindString(convertedHostRegexp.ReplaceAllString(value, " ")); name != "" {
+			hosts := notHostRegexp.ReplaceAllString(convertedHostRegexp.ReplaceAllString(value, " "), " ")
+			if name := computedHostRegexp.FindString(hosts); name != "" {
 				c.rejectComputedHost(name, path)
 			}
 			if c.source.Name == "" {
@@ -84,11 +87,12 @@ func (c *converter) convertReferences(group *podGroup) {
 }
 
 // newReplicaRegexp returns a pattern for the names of a PyTorchJob's replicas. Its groups are the
-// text before the name, which excludes a directory, the replica type, the index, and the start of a
-// computed index. The last two are empty if the name has no index, or is already a TrainJob's.
+// text before the name, which excludes a directory, the replica type, the index, a domain or file
+// extension after it, and the start of a computed index. The last three are empty if the name has no
+// index, or is already a TrainJob's.
 func newReplicaRegexp(job string) *regexp.Regexp {
-	return regexp.MustCompile(`(^|[^a-z0-9/-]|:-|//)` + regexp.QuoteMeta(job) +
-		`-(master|worker)\b(?:-[^\s.,]+-0\.|-(\d+)\b|(-(?:` + computedIndex + `)))?`)
+	return regexp.MustCompile(`(^|[^a-z0-9/-]|:-|\w*:?//)` + regexp.QuoteMeta(job) +
+		`-(master|worker)\b(?:-[^\s.,]+-0\.|-(\d+)\b(\.[a-z][a-z0-9.-]*)?|(-(?:` + computedIndex + `)))?`)
 }
 
 // convertHostname returns the replacement for a match of a replica's name.
@@ -96,9 +100,17 @@ func (c *converter) convertHostname(match []string, path *field.Path) string {
 	text := match[0]
 	prefix := match[1]
 	replicaType := match[2]
-	name := strings.TrimPrefix(text, prefix)
+	suffix := match[4]
+	name := strings.TrimSuffix(strings.TrimPrefix(text, prefix), suffix)
 
-	if isComputed := match[4] != ""; isComputed {
+	if bucketRegexp.MatchString(prefix) {
+		return text
+	}
+	if isDomain := suffix == "" || suffix == "."+c.source.Namespace || strings.Contains(suffix, ".svc"); !isDomain {
+		c.reject(path, name+suffix, "can be a host name, which changes, or a file; add .svc to a host name, or start a file with ./")
+		return text
+	}
+	if isComputed := match[5] != ""; isComputed {
 		c.rejectComputedHost(name, path)
 		return text
 	}
@@ -115,54 +127,13 @@ func (c *converter) convertHostname(match []string, path *field.Path) string {
 
 	hostname := c.hostname(c.source.Name, index)
 	c.warn(path, "replaced the host name %s with %s", name, hostname)
-	return prefix + hostname
+	return prefix + hostname + suffix
 }
 
 // rejectComputedHost rejects a host name that would not resolve. Scripts usually wait until it does.
 func (c *converter) rejectComputedHost(name string, path *field.Path) {
 	c.reject(path, name, "computes a host name that no longer exists; use the new names: pod 0 is %s, and pod 1 is %s",
 		c.hostname("NAME", 0), c.hostname("NAME", 1))
-}
-
-// ownNameUses holds the patterns for the uses of a pod's name that depend on its format.
-type ownNameUses struct {
-	// parsed matches a script that takes the name apart or compares it, as in ${HOSTNAME##*-}.
-	parsed *regexp.Regexp
-	// inSubPath matches a reference to the name in a subPathExpr.
-	inSubPath *regexp.Regexp
-}
-
-func newOwnNameUses(pod *corev1.PodSpec) ownNameUses {
-	variables := []string{"HOSTNAME"}
-	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
-		for _, env := range container.Env {
-			if source := env.ValueFrom; source != nil && source.FieldRef != nil && source.FieldRef.FieldPath == "metadata.name" {
-				variables = append(variables, regexp.QuoteMeta(env.Name))
-			}
-		}
-	}
-
-	variable := `(` + strings.Join(variables, "|") + `)`
-	name := `(\$[{(]?` + variable + `\b[})]?|\$\(hostname( -\w)?\)|\bhostname( -\w)?)"?`
-	return ownNameUses{
-		parsed: regexp.MustCompile(`\$\{` + variable + `([#%/]|: ?[\d(]|: -)|` +
-			name + ` *(\| *(awk|cut|grep|rev|sed|tr)\b| (==?|!=|=~) )|\bcase +"?` + name),
-		inSubPath: regexp.MustCompile(`\$\(` + variable + `\)`),
-	}
-}
-
-// checkOwnName reports a pod's use of its own name. A replica's name includes its type and index,
-// and stays the same after a restart. The name of a Job's pod has a random suffix.
-func (c *converter) checkOwnName(uses ownNameUses, key, value string, path *field.Path) {
-	switch {
-	case key == "subPathExpr" && uses.inSubPath.MatchString(value):
-		c.reject(path, value, "the pod's name now changes on every restart, so the pod would lose its files; use $(PET_NODE_RANK)")
-	case uses.parsed.MatchString(value):
-		c.reject(path, uses.parsed.FindString(value), "depends on the format of the pod's name, which changes; "+
-			"use PET_NODE_RANK, which is 0 in the Master, or JOB_COMPLETION_INDEX in an elastic TrainJob")
-	case ownNameRegexp.MatchString(value):
-		c.warn(path, "reads the pod's name, which has another format now; use PET_NODE_RANK if you derive a rank from it")
-	}
 }
 
 // convertContainerAnnotations updates the annotations whose key names the training container. The
@@ -205,7 +176,7 @@ func CheckCompanion(object map[string]any, jobs []string) error {
 		}
 		for _, pattern := range replicaRegexps {
 			for _, match := range pattern.FindAllStringSubmatch(value, -1) {
-				if hasIndex := match[3] != "" || match[4] != ""; hasIndex {
+				if hasIndex := match[3] != "" || match[5] != ""; hasIndex {
 					errs = append(errs, field.Invalid(path, strings.TrimPrefix(match[0], match[1]),
 						"this host name no longer exists; use the environment variable MASTER_ADDR, or a pod's new name"))
 				}

@@ -203,6 +203,12 @@ func TestUntranslatableReferences(t *testing.T) {
 		"a rank from the host name":       {spec: withContainer(`args: ["${HOSTNAME##*-}"]`), wantField: container + "args[0]"},
 		"a rank from a pipe":              {spec: withContainer(`args: ["$(hostname | cut -d- -f3)"]`), wantField: container + "args[0]"},
 		"a role from the pod's name":      {spec: withContainer(podName + `args: ['[[ "$POD" == *master* ]]']`), wantField: container + "args[0]"},
+		"a role from a copy of the name":  {spec: withContainer(`args: ['H=$(hostname); [[ $H == *master* ]]']`), wantField: container + "args[0]"},
+		"a comparison with the Master":    {spec: withContainer(`args: ['[ "$MASTER_ADDR" = "$HOSTNAME" ]']`), wantField: container + "args[0]"},
+		"a role in Python":                {spec: withContainer(`args: ["if 'master' in socket.gethostname(): save()"]`), wantField: container + "args[0]"},
+		"a rank in Python":                {spec: withContainer(`args: ["os.environ['HOSTNAME'].split('-')"]`), wantField: container + "args[0]"},
+		"checkpoints for each pod name":   {spec: withContainer(podName + `args: [--resume=/ckpt/$(POD)]`), wantField: container + "args[0]"},
+		"a host or a file":                {spec: withContainer(`args: [bert-master-0.ckpt]`), wantField: container + "args[0]"},
 		"a directory for each pod name": {
 			spec:      withContainer(podName + `volumeMounts: [{name: a, mountPath: /a, subPathExpr: $(POD)}]`),
 			wantField: container + "volumeMounts[0].subPathExpr",
@@ -217,5 +223,37 @@ func TestUntranslatableReferences(t *testing.T) {
 				t.Errorf("got error %v, want one for %s", err, tc.wantField)
 			}
 		})
+	}
+}
+
+func TestHarmlessNames(t *testing.T) {
+	for _, script := range []string{
+		`IP=$(hostname -I | awk '{print $1}')`,
+		`hostname -i | cut -d' ' -f1`,
+		`hostname = socket.gethostname()`,
+		`echo "hostname = $(hostname)" > /logs/$HOSTNAME.log`,
+		`torchrun train.py > /out/${RUN}-worker-${i}.log`,
+		`--run-name "$EXP-worker-$RANK"`,
+		`pip install ${PKG}-master-20240101.tar.gz`,
+	} {
+		if got := mustConvert(t, manifest(withContainer(fmt.Sprintf("args: [%q]", script)))).Job.Spec.Trainer.Args[0]; got != script {
+			t.Errorf("converted %q to %q", script, got)
+		}
+	}
+}
+
+func TestDeadline(t *testing.T) {
+	text := manifest(`runPolicy: {activeDeadlineSeconds: 900}, ` + uniform(plainPod))
+	if got := mustConvert(t, text).Job.Spec.ActiveDeadlineSeconds; got == nil || *got != 900 {
+		t.Errorf("got deadline %v, want 900", got)
+	}
+
+	for _, waiting := range []string{
+		strings.Replace(text, "runPolicy: {", "runPolicy: {suspend: true, ", 1),
+		strings.Replace(text, "name: bert", "name: bert, labels: {kueue.x-k8s.io/queue-name: q}", 1),
+	} {
+		if _, err := convertYAML(t, waiting); err == nil || !strings.Contains(err.Error(), "spec.runPolicy.activeDeadlineSeconds") {
+			t.Errorf("got error %v for %s, want one for the deadline", err, waiting)
+		}
 	}
 }

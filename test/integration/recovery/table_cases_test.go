@@ -305,7 +305,6 @@ var shapes = []shape{
 		victimPrefix:       "a-node-0-1-",
 		peerError:          &connectionError,
 		rejectsLimit:       true,
-		countedAsSuccess:   []*event{shutdown0, pressure0},
 		alwaysWithoutLimit: []*event{evicted0},
 	},
 }

@@ -10,7 +10,6 @@ Job:
     name: bert
     namespace: nlp
   spec:
-    activeDeadlineSeconds: 900
     backoffLimit: 2
     runtimeRef:
       kind: TrainingRuntime
@@ -122,8 +121,6 @@ Warnings:
 - 'metadata.uid: the PyTorchJob exists in a cluster, and the TrainJob runs it again;
   suspend or delete the PyTorchJob first, and remove any node selector that Kueue
   added'
-- 'spec.runPolicy.activeDeadlineSeconds: the TrainJob can now run out of time while
-  it is suspended or queued, unless the controller has --active-deadline-from=resume'
 - 'spec.runPolicy.backoffLimit: the TrainJob fails after 2 restarts, each of which
   replaces all pods instead of restarting one container'
 - 'spec.runPolicy.schedulingPolicy.priorityClass: the pods now also have this priority,
