@@ -7,6 +7,12 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
+// utilities lists common programs that do not start training.
+var utilities = []string{
+	"[", "apt-get", "cat", "cd", "chmod", "command", "cp", "echo", "grep", "ln", "ls", "mkdir", "mv", "nvidia-smi", "pip", "pip3", "pkill",
+	"rm", "test", "ulimit", "which",
+}
+
 // ToleratesFailure reports whether the inline script in a container's command line may continue on
 // purpose after torchrun has failed: it tests the result, as with || true, or stops training early,
 // as with timeout. It is true for a script that does not parse, and false if there is no script.
@@ -22,7 +28,11 @@ func ToleratesFailure(args []string) bool {
 
 	training := findTraining(file)
 
-	return readsExitCode(file) || testsResult(file, training) || stopsEarly(file, training) || passesOnScript(training)
+	// Behind a pipe, $? is the exit code of tee.
+	isPiped := runsAny(file, func(statement *syntax.Stmt) bool { return pipedToTee(statement) != nil }, training)
+	seesExitCode := !isPiped || contains(args, "pipefail") || contains(args, "PIPESTATUS")
+
+	return (seesExitCode && readsExitCode(file)) || testsResult(file, training) || stopsEarly(file, training) || passesOnScript(training)
 }
 
 // findTraining returns the commands that may start torchrun. A tolerated failure of any other
@@ -39,7 +49,7 @@ func findTraining(file *syntax.File) sets.Set[*syntax.CallExpr] {
 	others := sets.New[*syntax.CallExpr]()
 	for _, call := range findAll[*syntax.CallExpr](file) {
 		switch {
-		case slices.Contains([]string{"[", "test", "command", "which", "echo"}, program(call)):
+		case slices.Contains(utilities, program(call)):
 		case namesTorchrun(call):
 			named.Insert(call)
 		default:
@@ -64,7 +74,8 @@ func runsAny(file *syntax.File, matches func(*syntax.Stmt) bool, commands sets.S
 	})
 }
 
-// testsResult reports whether one of the commands is in a condition, or precedes ||.
+// testsResult reports whether one of the commands is in a condition, or precedes a || that does
+// not fail the script.
 func testsResult(file *syntax.File, commands sets.Set[*syntax.CallExpr]) bool {
 	tested := sets.New[*syntax.Stmt]()
 	for node := range syntax.Preorder(file) {
@@ -74,13 +85,23 @@ func testsResult(file *syntax.File, commands sets.Set[*syntax.CallExpr]) bool {
 		case *syntax.WhileClause:
 			tested.Insert(node.Cond...)
 		case *syntax.BinaryCmd:
-			if node.Op == syntax.OrStmt {
+			if node.Op == syntax.OrStmt && !failsScript(node.Y) {
 				tested.Insert(node.X)
 			}
 		}
 	}
 
 	return runsAny(file, tested.Has, commands)
+}
+
+// failsScript reports whether a statement is an exit with a nonzero code, or a block that ends in one.
+func failsScript(statement *syntax.Stmt) bool {
+	if block, ok := statement.Cmd.(*syntax.Block); ok && len(block.Stmts) > 0 {
+		statement = block.Stmts[len(block.Stmts)-1]
+	}
+	call, ok := statement.Cmd.(*syntax.CallExpr)
+
+	return ok && program(call) == "exit" && len(call.Args) == 2 && words(call)[1] != "0"
 }
 
 // readsExitCode reports whether a script does more with an exit code than print it.
@@ -105,21 +126,23 @@ func isExitCode(expansion *syntax.ParamExp) bool {
 
 // stopsEarly reports whether a script may send a signal to one of the commands.
 func stopsEarly(file *syntax.File, commands sets.Set[*syntax.CallExpr]) bool {
-	runsInBackground := runsAny(file, func(statement *syntax.Stmt) bool { return statement.Background }, commands)
+	isBackground := func(statement *syntax.Stmt) bool { return statement.Background }
+	runsInBackground := runsAny(file, isBackground, commands)
 
+	killsByName := sets.New[*syntax.CallExpr]()
 	for _, call := range findAll[*syntax.CallExpr](file) {
 		switch {
 		case commands.Has(call) && mentions(call, "timeout"):
 			return true
+		case runsInBackground && mentions(call, "kill", "pkill", "killall"):
+			// Otherwise, the script kills a helper such as TensorBoard, or a leftover process.
+			return true
 		case mentions(call, "pkill", "killall", "pgrep", "pidof"):
-			return true
-		case runsInBackground && mentions(call, "kill"):
-			// Otherwise, the script kills a helper such as TensorBoard.
-			return true
+			killsByName.Insert(call)
 		}
 	}
 
-	return false
+	return runsAny(file, isBackground, killsByName) || runsAny(file, isFunction, killsByName)
 }
 
 // passesOnScript reports whether one of the commands is another shell with an inline script, whose
