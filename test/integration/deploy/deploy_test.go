@@ -138,7 +138,7 @@ func TestOverlays(t *testing.T) {
 			}
 		})
 	}
-	out := env.Kubectl(t, "delete", "-k", harness.ArtifactPath("deploy"), "--wait=true", "--timeout=120s")
+	out := env.Kubectl(t, "delete", "-k", harness.ArtifactPath("deploy"), "--ignore-not-found", "--wait=true", "--timeout=120s")
 	for _, kind := range []string{"namespace", "customresourcedefinition", "clusterrole", "deployment"} {
 		if !strings.Contains(out, kind) {
 			t.Errorf("expected kubectl to delete a %s, got:\n%s", kind, out)
