@@ -201,7 +201,7 @@ type Query struct {
 	Now time.Time
 	// Limit is the maximum number of TrainJobs to return. Zero selects the default.
 	Limit int
-	// Cursor is the pagination token from Page.Next. It is empty for the first page.
+	// Cursor is the pagination token from Page.Next or Page.Previous. It is empty for the first page.
 	Cursor string
 }
 
@@ -210,6 +210,8 @@ type Page struct {
 	Jobs []Summary `json:"jobs"`
 	// Next is the Cursor of the next page. It is empty on the last page.
 	Next string `json:"next,omitempty"`
+	// Previous is the Cursor of the previous page. It is empty on the first page.
+	Previous string `json:"-"`
 }
 
 // Reader provides read access to TrainJob history.

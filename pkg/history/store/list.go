@@ -18,6 +18,8 @@ const (
 	// sortThreshold is the row count threshold for choosing a query plan. Below it, sorting is
 	// faster than an ordered index scan.
 	sortThreshold = 1000
+	// backwardPrefix starts a cursor that selects the rows before its position, instead of those after it.
+	backwardPrefix = "before."
 )
 
 // sortOrders maps each history.SortKey to a column. Each column has an index named jobs_by_COLUMN
@@ -43,15 +45,16 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 	}
 
 	order := sortOrders[cmp.Or(q.Sort, history.SortByCreated)]
+	position, backward := strings.CutPrefix(q.Cursor, backwardPrefix)
 	direction := "DESC"
 	after := "<"
-	if q.Ascending {
+	if q.Ascending != backward {
 		direction = "ASC"
 		after = ">"
 	}
 
 	var key, id int64
-	if _, err := fmt.Sscanf(q.Cursor, "%d.%d", &key, &id); q.Cursor != "" && err != nil {
+	if _, err := fmt.Sscanf(position, "%d.%d", &key, &id); q.Cursor != "" && err != nil {
 		return history.Page{}, history.ErrInvalidCursor
 	}
 
@@ -90,23 +93,47 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 	}
 	defer rows.Close()
 
-	page := history.Page{Jobs: []history.Summary{}}
-	for rows.Next() {
-		if len(page.Jobs) == limit {
-			page.Next = fmt.Sprintf("%d.%d", key, id)
-			break
-		}
-
+	jobs := []history.Summary{}
+	var positions []string
+	for len(jobs) < limit && rows.Next() {
 		row, err := scanSummary(rows.Scan, &id, &key)
 		if err != nil {
 			return history.Page{}, err
 		}
 
 		row.AdvanceTo(q.Now)
-		page.Jobs = append(page.Jobs, row)
+		jobs = append(jobs, row)
+		positions = append(positions, fmt.Sprintf("%d.%d", key, id))
 	}
 
+	page := newPage(jobs, positions, q.Cursor, rows.Next())
 	return page, wrapReadError(errors.Join(rows.Err(), rows.Close()))
+}
+
+// newPage returns the page for the rows that were read from cursor, in the order of reading. hasMore
+// is true if further rows follow in that order.
+func newPage(jobs []history.Summary, positions []string, cursor string, hasMore bool) history.Page {
+	page := history.Page{Jobs: jobs}
+	if len(jobs) == 0 {
+		return page
+	}
+
+	hasPrevious := cursor != ""
+	hasNext := hasMore
+	if strings.HasPrefix(cursor, backwardPrefix) {
+		slices.Reverse(jobs)
+		slices.Reverse(positions)
+		hasPrevious, hasNext = hasNext, hasPrevious
+	}
+
+	if hasPrevious {
+		page.Previous = backwardPrefix + positions[0]
+	}
+	if hasNext {
+		page.Next = positions[len(positions)-1]
+	}
+
+	return page
 }
 
 // jobsTableWithIndex returns the FROM expression for the jobs table. For SQLite, it forces the use

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -191,6 +192,36 @@ func TestListOrder(t *testing.T) {
 				}
 				if !slices.Equal(got, want) {
 					t.Errorf("%s, ascending=%t: got %v, want %v", key, ascending, got, want)
+				}
+			}
+		}
+	})
+}
+
+func TestListBackward(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, database string) {
+		s := openStore(t, database)
+		mustWrite(t, s, randomChanges(30)...)
+		for key := range sortOrders {
+			for _, ascending := range []bool{false, true} {
+				list := func(cursor string) history.Page {
+					page, err := s.List(t.Context(), history.Query{Sort: key, Ascending: ascending, Now: builders.Time(1000), Limit: 7, Cursor: cursor})
+					if err != nil {
+						t.Fatal(err)
+					}
+					return page
+				}
+
+				page := list("")
+				if page.Previous != "" {
+					t.Errorf("%s, ascending=%t: the first page has the previous cursor %q", key, ascending, page.Previous)
+				}
+				for range 4 {
+					next := list(page.Next)
+					if diff := cmp.Diff(page, list(next.Previous)); diff != "" {
+						t.Errorf("%s, ascending=%t: unexpected previous page (-want +got):\n%s", key, ascending, diff)
+					}
+					page = next
 				}
 			}
 		}

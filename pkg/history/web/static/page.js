@@ -10,14 +10,94 @@ function localizeTimes(root) {
   }
 }
 
-// Enables the compare button only when exactly two TrainJobs are selected.
-function updateSelection() {
-  const boxes = [...document.querySelectorAll("input[name=job]")];
-  const selected = boxes.filter((box) => box.checked).length;
-  for (const box of boxes) {
-    box.disabled = selected >= 2 && !box.checked;
-    box.form.querySelector("button").disabled = selected !== 2;
+// Formats a time as in "2026-03-01T00:00:00.000-10:00", in the browser's time zone.
+function formatWithOffset(time) {
+  const minutes = -time.getTimezoneOffset();
+  const offset = new Date(Math.abs(minutes) * 60000).toISOString().slice(11, 16);
+  return new Date(time.getTime() + minutes * 60000).toISOString().replace("Z", (minutes < 0 ? "-" : "+") + offset);
+}
+
+// The server reads a date as a day in UTC, but the rows show local times. Replaces each date in the list's
+// parameters with the start or the end of the local day, and reports whether it replaced any.
+function localizeDates(params) {
+  let changed = false;
+  for (const name of ["after", "before"]) {
+    const date = params.get(name);
+    const start = new Date(`${date}T00:00`);
+    if (!/^\d{4}-\d\d-\d\d$/.test(date) || !start.toLocaleString("sv").startsWith(date)) continue;
+    const end = new Date(new Date(start).setHours(24, 0, 0, 0) - 1);
+    params.set(name, formatWithOffset(name === "after" ? start : end));
+    changed = true;
   }
+  return changed;
+}
+
+// The TrainJobs to compare, as a map from UID to name. The tab's storage keeps them across pages and filters.
+let selection = new Map();
+
+function loadSelection() {
+  try {
+    selection = new Map(JSON.parse(sessionStorage.getItem("selection")));
+  } catch {
+    // The browser blocks storage, so the selection lasts only as long as the page.
+  }
+  showSelection();
+}
+
+function saveSelection() {
+  try {
+    sessionStorage.setItem("selection", JSON.stringify([...selection]));
+  } catch {
+    // See loadSelection.
+  }
+  showSelection();
+}
+
+// Checks the selected TrainJobs, and enables the compare button only when there are exactly two.
+function showSelection() {
+  const form = document.querySelector("#compare");
+  if (!form) return;
+  const boxes = document.querySelectorAll("input[name=job]");
+  for (const box of boxes) {
+    box.checked = selection.has(box.value);
+    box.disabled = selection.size >= 2 && !box.checked;
+  }
+  const [first, second] = selection.values();
+  let status = "Select two TrainJobs.";
+  if (first) status = second ? `${first} and ${second}` : `${first} is selected. Select another, on any page.`;
+  patch(form.querySelector("[role=status]").firstChild, new Text(status));
+  form.querySelector("button").disabled = selection.size !== 2;
+  form.querySelector("[type=reset]").hidden = selection.size === 0;
+  form.hidden = selection.size === 0 && boxes.length === 0;
+}
+
+function setUpList(filters, compare) {
+  const params = new URLSearchParams(location.search);
+  if (localizeDates(params)) location.replace(`?${params}`);
+  filters.addEventListener("formdata", (event) => localizeDates(event.formData));
+
+  document.addEventListener("change", ({ target }) => {
+    if (target.name !== "job") return;
+    if (target.checked) selection.set(target.value, target.dataset.name);
+    else selection.delete(target.value);
+    saveSelection();
+  });
+  compare.addEventListener("reset", () => {
+    selection.clear();
+    saveSelection();
+  });
+  compare.addEventListener("formdata", ({ formData }) => {
+    formData.delete("job");
+    for (const uid of selection.keys()) formData.append("job", uid);
+  });
+
+  // After Back, the browser shows the page as the user left it, with the filters of the page that came next.
+  addEventListener("pageshow", (event) => {
+    if (!event.persisted) return;
+    filters.reset();
+    loadSelection();
+  });
+  loadSelection();
 }
 
 // Updates a node in place, which preserves the focus, scroll positions, and the user's selections and open details.
@@ -46,10 +126,8 @@ async function refresh() {
   if (!response.ok) throw new Error(response.statusText);
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   localizeTimes(page);
-  const selected = [...document.querySelectorAll("input[name=job]:checked")].map((box) => box.value);
   for (const element of document.querySelectorAll("[data-live]")) patch(element, page.getElementById(element.id));
-  for (const box of document.querySelectorAll("input[name=job]")) box.checked = selected.includes(box.value);
-  updateSelection();
+  showSelection();
 }
 
 async function refreshPeriodically(control) {
@@ -70,7 +148,6 @@ document.addEventListener("keydown", (event) => {
     search.focus();
   }
 });
-document.addEventListener("change", updateSelection);
 localizeTimes(document);
-updateSelection();
+if (document.querySelector(".filters")) setUpList(document.querySelector(".filters"), document.querySelector("#compare"));
 document.querySelectorAll("#refresh").forEach(refreshPeriodically);
