@@ -81,6 +81,10 @@ type Summary struct {
 	QueueSeconds   int64     `json:"queueSeconds"`
 	RunSeconds     int64     `json:"runSeconds"`
 	LastUpdateTime time.Time `json:"-"`
+	// Uncertain is true if the TrainJob disappeared before its final status was observed. State is
+	// then the outcome that its events report, or timeline.StateUnknown. Restarts, QueueSeconds and
+	// RunSeconds are estimates.
+	Uncertain bool `json:"uncertain,omitempty"`
 
 	// Deleted is the time at which the deletion was observed. It is zero while the TrainJob exists.
 	Deleted        time.Time      `json:"deleted,omitzero"`
@@ -126,6 +130,10 @@ type Record struct {
 	Events          []corev1.Event  `json:"events,omitempty"`
 	Logs            []Log           `json:"logs,omitempty"`
 	ProgressHistory []ProgressPoint `json:"progressHistory,omitempty"`
+	// GPUHours is the GPU time of the recorded pods. It is not stored: AdvanceTo computes it.
+	GPUHours float64 `json:"gpuHours,omitempty"`
+	// GPUHoursUncertain is true if a pod is missing from the record, or its end was not observed.
+	GPUHoursUncertain bool `json:"gpuHoursUncertain,omitempty"`
 	// LogsHidden is true if Logs was removed because the user does not have permission to get pods/log.
 	LogsHidden bool `json:"logsHidden,omitempty"`
 }
