@@ -16,7 +16,7 @@ import (
 
 // SetupJobCommand sets up cmd to accept TrainJob names, connect to the cluster and call run for each name.
 func (o *Options) SetupJobCommand(cmd *cobra.Command, run func(ctx context.Context, c *cluster.Client, name string) error) *cobra.Command {
-	cmd.Args = requireNames
+	cmd.Args = RequireNames
 	cmd.ValidArgsFunction = o.CompleteJobNames
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, err := o.Connect()
@@ -47,7 +47,8 @@ func (o *Options) ForEachName(ctx context.Context, args []string, run func(name 
 	return result
 }
 
-func requireNames(cmd *cobra.Command, args []string) error {
+// RequireNames rejects arguments that are not the names that the usage line of cmd asks for.
+func RequireNames(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0, slices.ContainsFunc(args, func(arg string) bool { return ParseJobName(arg) == "" }):
 		return fmt.Errorf("a TrainJob name is required: kubectl trainjob %s", cmd.Use)

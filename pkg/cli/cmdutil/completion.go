@@ -72,7 +72,7 @@ func (o *Options) completeNames(resources ...listable) cobra.CompletionFunc {
 
 		names := sets.New[string]()
 		for _, r := range resources {
-			objects, err := client.Resource(r.resource).Namespace(output.TextIf(r.namespaced, c.Namespace)).List(ctx, metav1.ListOptions{Limit: 500})
+			objects, err := client.Resource(r.resource).Namespace(output.TextIf(r.namespaced, c.Namespace)).List(ctx, metav1.ListOptions{})
 			if err != nil {
 				continue
 			}

@@ -1,6 +1,7 @@
 package cmdutil
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -68,13 +69,16 @@ func (p *Printer) PrintView(data any, text func(io.Writer) error, names ...strin
 		p.printedText = true
 		return text(p.out)
 	case "name":
+		// Write once, so that a reader such as head cannot close the pipe between two names.
+		var lines bytes.Buffer
 		var errs []error
 		for _, name := range names {
 			job := &trainer.TrainJob{ObjectMeta: metav1.ObjectMeta{Name: name}}
 			job.SetGroupVersionKind(trainer.SchemeGroupVersion.WithKind(trainer.TrainJobKind))
-			errs = append(errs, p.delegate.PrintObj(job, p.out))
+			errs = append(errs, p.delegate.PrintObj(job, &lines))
 		}
-		return errors.Join(errs...)
+		_, err := lines.WriteTo(p.out)
+		return errors.Join(append(errs, err)...)
 	}
 
 	return p.PrintData(p.out, data)

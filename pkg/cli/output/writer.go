@@ -63,6 +63,9 @@ func (w *Writer) Write(p []byte) (int, error) {
 // PrintProgress prints a line. On a terminal, the next output replaces it.
 func (w *Writer) PrintProgress(line string) error {
 	line = StripControlCharacters(line)
+	if r, ok := w.out.(*relay); ok {
+		return r.printProgress(line)
+	}
 	if w.showsProgress == nil {
 		return w.writeRaw(line + "\n")
 	}
@@ -96,5 +99,10 @@ func (w *Writer) Printf(format string, args ...any) { fmt.Fprintf(w, format, arg
 // formatting characters such as the zero-width joiner, which YAML does not escape, so that printed
 // manifests are not altered.
 func StripControlCharacters(text string) string {
+	// Almost every line of a log is plain ASCII, and the expression is slow.
+	if !strings.ContainsFunc(text, func(r rune) bool { return r > '~' || (r < ' ' && r != '\n') }) {
+		return text
+	}
+
 	return controlRegexp.ReplaceAllLiteralString(strings.ToValidUTF8(text, "\ufffd"), "")
 }

@@ -16,6 +16,13 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
+const (
+	// maxConcurrentJobs is the number of selected TrainJobs whose logs are read at a time.
+	maxConcurrentJobs = 8
+	// maxFollowedJobs limits --follow, which keeps several requests open for each TrainJob.
+	maxFollowedJobs = 100
+)
+
 // logOptions holds the flags of the logs command.
 type logOptions struct {
 	podlogs.Selection
@@ -28,10 +35,10 @@ type logOptions struct {
 func NewCommand(o *cmdutil.Options) *cobra.Command {
 	l := &logOptions{Selection: podlogs.Selection{Out: o.Stdout, ErrOut: o.Stderr}}
 	cmd := o.SetupJobCommand(&cobra.Command{
-		Use:   "logs NAME",
+		Use:   "logs (NAME | -l SELECTOR)",
 		Short: "Print the logs of a TrainJob's pods",
-		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the pod's index.
-Control characters, including colors, are removed.
+		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the pod's index and, with --selector,
+the TrainJob's name. Control characters, including colors, are removed.
 
 By default, it includes the training pods of the current attempt, and a step that is failing, such as
 an upload. If a failure has deleted pod 0, it prints the saved end of that pod's log.
@@ -53,6 +60,15 @@ change of state to standard error. It exits when the TrainJob finishes, with cod
   # Include the dataset and model initializers
   kubectl trainjob logs bert --all-pods`,
 	}, l.run)
+	o.AcceptSelector(cmd, func(ctx context.Context, c *cluster.Client, jobs []trainer.TrainJob) error {
+		return l.runSelected(ctx, o, c, jobs)
+	})
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if l.Follow && l.Previous {
+			return errors.New("--previous cannot be used with --follow: remove one of them")
+		}
+		return nil
+	}
 
 	flags := cmd.Flags()
 	flags.StringVarP(&l.Container, "container", "c", "",
@@ -68,16 +84,33 @@ change of state to standard error. It exits when the TrainJob finishes, with cod
 	return cmd
 }
 
+// runSelected prints the logs of several TrainJobs: in the order of their names or, with --follow,
+// as the lines arrive.
+func (l *logOptions) runSelected(ctx context.Context, o *cmdutil.Options, c *cluster.Client, jobs []trainer.TrainJob) error {
+	run := func(task *cmdutil.Task) error {
+		one := *l
+		one.Out = task.Stdout
+		one.ErrOut = task.Stderr
+
+		return one.run(ctx, c.Fork(), task.Name)
+	}
+
+	if !l.Follow {
+		return o.RunInOrder(ctx, jobs, maxConcurrentJobs, run)
+	}
+	if len(jobs) > maxFollowedJobs {
+		return fmt.Errorf("--selector matches %d TrainJobs, but --follow is limited to %d: select fewer, or omit --follow", len(jobs), maxFollowedJobs)
+	}
+
+	return o.RunTogether(ctx, jobs, run)
+}
+
 func (l *logOptions) run(ctx context.Context, c *cluster.Client, name string) error {
 	if l.hasAttempt() {
 		return l.printAttempt(ctx, c, name)
 	}
 	if !l.Follow {
 		return l.printOnce(ctx, c, name)
-	}
-
-	if l.Previous {
-		return errors.New("--previous cannot be used with --follow: remove one of them")
 	}
 
 	f := l.NewFollower(c, name)

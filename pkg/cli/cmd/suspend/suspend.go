@@ -1,6 +1,7 @@
 package suspend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,9 +23,8 @@ import (
 
 // NewCommand returns the suspend command.
 func NewCommand(parent *cmdutil.Options) *cobra.Command {
-	o := &cmdutil.ChangeOptions{Options: parent}
-	return o.Setup(&cobra.Command{
-		Use:   "suspend NAME...",
+	return setup(parent, operationSuspended, &cobra.Command{
+		Use:   "suspend (NAME... | -l SELECTOR)",
 		Short: "Suspend TrainJobs",
 		Long: `Suspend TrainJobs by setting spec.suspend to true.
 
@@ -37,17 +37,14 @@ the commands that deactivate and reactivate its Workload.`,
   kubectl trainjob suspend bert
 
   # Suspend all TrainJobs with the label project=nlp
-  kubectl trainjob suspend $(kubectl get trainjobs -l project=nlp -o name)`,
-	}, func(ctx context.Context, c *cluster.Client, name string) error {
-		return setSuspend(ctx, o, c, name, operationSuspended)
+  kubectl trainjob suspend -l project=nlp`,
 	})
 }
 
 // NewResumeCommand returns the resume command.
 func NewResumeCommand(parent *cmdutil.Options) *cobra.Command {
-	o := &cmdutil.ChangeOptions{Options: parent}
-	return o.Setup(&cobra.Command{
-		Use:   "resume NAME...",
+	return setup(parent, operationResumed, &cobra.Command{
+		Use:   "resume (NAME... | -l SELECTOR)",
 		Short: "Resume suspended TrainJobs",
 		Long: `Resume suspended TrainJobs by setting spec.suspend to false.
 
@@ -55,8 +52,6 @@ Only Kueue can resume a TrainJob that it manages. The command prints why Kueue h
 or how to reactivate its Workload.`,
 		Example: `  # Resume the TrainJob bert
   kubectl trainjob resume bert`,
-	}, func(ctx context.Context, c *cluster.Client, name string) error {
-		return setSuspend(ctx, o, c, name, operationResumed)
 	})
 }
 
@@ -66,10 +61,41 @@ const (
 	operationResumed   = "resumed"
 )
 
-func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client, name, operation string) error {
+// maxConcurrentChanges is the number of selected TrainJobs that are changed at a time.
+const maxConcurrentChanges = 16
+
+// setup makes cmd apply an operation to the TrainJobs that its arguments or flags select.
+func setup(parent *cmdutil.Options, operation string, cmd *cobra.Command) *cobra.Command {
+	o := &cmdutil.ChangeOptions{Options: parent}
+	o.SetupJobCommand(cmd, func(ctx context.Context, c *cluster.Client, name string) error {
+		job, outcome, err := setSuspend(ctx, o, c, name, operation)
+		if err != nil {
+			return err
+		}
+		return printOutcome(o, job, outcome)
+	})
+
+	o.AcceptSelector(cmd, func(ctx context.Context, c *cluster.Client, jobs []trainer.TrainJob) error {
+		var printErr error
+		err := o.RunInOrder(ctx, jobs, maxConcurrentChanges, func(task *cmdutil.Task) error {
+			job, outcome, err := setSuspend(ctx, o, c, task.Name, operation)
+			if err == nil {
+				task.Schedule(func() { printErr = cmp.Or(printErr, printOutcome(o, job, outcome)) })
+			}
+			return err
+		})
+		return cmp.Or(printErr, err)
+	})
+	o.AddFlags(cmd)
+
+	return cmd
+}
+
+// setSuspend returns the changed TrainJob, and the outcome to print, such as "already suspended".
+func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client, name, operation string) (*trainer.TrainJob, string, error) {
 	job, err := c.GetJob(ctx, name)
 	if err != nil {
-		return err
+		return nil, "", err
 	}
 
 	if trainjob.IsFinished(job) {
@@ -79,10 +105,10 @@ func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client
 			advice = "continue from its files with a new run.\n" + describe.HowToContinue(source)
 		}
 
-		return fmt.Errorf("TrainJob %s/%s is %s and cannot be %s: %s", job.Namespace, name, trainjob.TerminalState(job), operation, advice)
+		return nil, "", fmt.Errorf("TrainJob %s/%s is %s and cannot be %s: %s", job.Namespace, name, trainjob.TerminalState(job), operation, advice)
 	}
 	if err := rejectIfKueueManages(ctx, c, job, operation); err != nil {
-		return err
+		return nil, "", err
 	}
 
 	suspend := operation == operationSuspended
@@ -95,15 +121,19 @@ func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client
 		patch := fmt.Appendf(nil, `{"spec":{"suspend":%t}}`, suspend)
 		options := metav1.PatchOptions{FieldManager: cmdutil.FieldManager, DryRun: o.DryRunOption()}
 		if job, err = c.Trainer.TrainJobs(c.Namespace).Patch(ctx, name, types.MergePatchType, patch, options); err != nil {
-			return err
+			return nil, "", err
 		}
 	}
 
+	return job, operation, nil
+}
+
+func printOutcome(o *cmdutil.ChangeOptions, job *trainer.TrainJob, outcome string) error {
 	if queue := job.Labels[trainer.LabelKueueQueueName]; queue != "" {
-		fmt.Fprintf(o.ErrOut, "Warning: TrainJob %s is managed by Kueue (queue %q), which may override spec.suspend\n", name, queue)
+		fmt.Fprintf(o.ErrOut, "Warning: TrainJob %s is managed by Kueue (queue %q), which may override spec.suspend\n", job.Name, queue)
 	}
 
-	return o.Print(job, operation)
+	return o.Print(job, outcome)
 }
 
 // rejectIfKueueManages returns an error if the TrainJob has a Workload. Kueue reverts a change of

@@ -1,0 +1,89 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"time"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/cmdutil"
+	"github.com/trainjob/controller/pkg/cli/describe"
+	"github.com/trainjob/controller/pkg/cli/output"
+	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/util/undecodable"
+)
+
+// statusList is the structured output of --selector. Its items have only what the TrainJobs
+// themselves record, and so no pods or events.
+type statusList struct {
+	Items []*inspect.Status `json:"items"`
+}
+
+// tableHeader names the cells of newRun.
+var tableHeader = []string{"NAME", "STATE", "RESTARTS", "RUN TIME", "PROGRESS"}
+
+// printTable prints one row for each TrainJob. It sends no requests.
+func printTable(o *cmdutil.Options, p *cmdutil.Printer, jobs []trainer.TrainJob, order describe.Order, now time.Time) error {
+	var runs []describe.Run[*inspect.Status]
+	var decodeErr error
+	for i := range jobs {
+		if err := undecodable.Err(&jobs[i]); err != nil {
+			cmdutil.PrintError(o.ErrOut, err)
+			decodeErr = cmdutil.ErrAlreadyReported
+			continue
+		}
+		runs = append(runs, newRun(&jobs[i], now))
+	}
+
+	sortErr := describe.Sort(runs, order)
+	if p.Format() != "" {
+		if sortErr != nil {
+			return sortErr
+		}
+		describe.WarnIfBestIsIncomplete(o.ErrOut, runs, order)
+	}
+
+	var list statusList
+	var names []string
+	for _, run := range runs {
+		list.Items = append(list.Items, run.Item)
+		names = append(names, run.Name)
+	}
+
+	err := p.PrintView(list, func(out io.Writer) error { return describe.PrintRuns(out, o.ErrOut, tableHeader, runs, order) }, names...)
+
+	return cmp.Or(err, sortErr, decodeErr)
+}
+
+func newRun(job *trainer.TrainJob, now time.Time) describe.Run[*inspect.Status] {
+	s := inspect.NewStatus(&inspect.Objects{TrainJob: job}, now)
+	run := describe.Run[*inspect.Status]{Item: s, Name: s.Name, State: s.State, Metrics: map[string]string{}, Message: describe.Cause(s)}
+
+	var progress string
+	if s.Progress != nil {
+		for _, metric := range s.Progress.Metrics {
+			run.Metrics[metric.Name] = metric.Value
+		}
+		if percentage := s.Progress.ProgressPercentage; percentage != nil {
+			progress = fmt.Sprintf("%d%%", *percentage)
+		}
+	}
+
+	state := string(s.State)
+	switch {
+	case s.Terminating:
+		state += " (terminating)"
+	case s.Stall != nil && s.State == trainer.TrainJobRunning:
+		state += " (stalled)"
+		run.Message = s.Stall.Message
+	case run.Message != "" && s.Reason != "" && s.Reason != state:
+		state += " (" + s.Reason + ")"
+	}
+
+	_, runTime := timeline.Durations(job, now)
+	run.Cells = []string{s.Name, state, fmt.Sprint(s.Restarts), output.TextIf(runTime > 0, timeline.FormatDuration(runTime)), progress}
+
+	return run
+}

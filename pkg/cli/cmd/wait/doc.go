@@ -1,0 +1,2 @@
+// Package wait implements the wait command.
+package wait

@@ -1,0 +1,158 @@
+package describe
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/output"
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+const (
+	// maxMetricColumns keeps a table readable. Each TrainJob can report hundreds of metrics.
+	maxMetricColumns = 8
+	// maxMessageBytes is the width of the MESSAGE column. The status of one TrainJob has the whole message.
+	maxMessageBytes = 160
+)
+
+// howToReport explains how training code reports metrics.
+const howToReport = `To report one, call update_trainjob_status(metrics={"loss": loss}) from kubeflow.trainer in your training code`
+
+// Run is a TrainJob in a comparison.
+type Run[T any] struct {
+	// Item is what the structured output formats print.
+	Item  T
+	Name  string
+	State trainer.TrainJobState
+	// Cells precede the metrics in a table, and Message follows them.
+	Cells   []string
+	Metrics map[string]string
+	Message string
+}
+
+// Order holds the flags that sort TrainJobs by a metric.
+type Order struct {
+	// Metric is "" to keep the order.
+	Metric     string
+	Descending bool
+}
+
+// AddFlags adds --sort-by and --descending.
+func (o *Order) AddFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&o.Metric, "sort-by", "", "Metric to sort by, lowest first. NaN, infinite and missing values are last.")
+	flags.BoolVar(&o.Descending, "descending", false, "If true, --sort-by puts the highest value first.")
+}
+
+// Validate rejects flags that would have no effect. names holds the arguments of the command.
+func (o *Order) Validate(names []string) error {
+	switch {
+	case o.Metric == "" && o.Descending:
+		return errors.New("--descending requires a metric: add --sort-by=METRIC")
+	case o.Metric != "" && len(names) > 0:
+		return fmt.Errorf("cannot use --sort-by=%s with names: select the TrainJobs with --selector", o.Metric)
+	}
+
+	return nil
+}
+
+// Sort puts the best run first, and keeps the order of equal ones. It returns an error if no run has
+// a number for the metric, because the first one would pass for the best.
+func Sort[T any](runs []Run[T], order Order) error {
+	if order.Metric == "" || len(runs) == 0 {
+		return nil
+	}
+
+	slices.SortStableFunc(runs, func(a, b Run[T]) int { return cmp.Compare(order.key(a.Metrics), order.key(b.Metrics)) })
+	if !math.IsInf(order.key(runs[0].Metrics), 1) {
+		return nil
+	}
+
+	names := metricNames(runs, "")
+	if len(names) == 0 {
+		return fmt.Errorf("cannot sort by %q: no TrainJob has reported a metric. %s", order.Metric, howToReport)
+	}
+	if slices.Contains(names, order.Metric) {
+		return fmt.Errorf("cannot sort by %q: no TrainJob has reported a finite number for it", order.Metric)
+	}
+
+	return fmt.Errorf("invalid --sort-by value %q: must be a reported metric, such as %q", order.Metric, names[:min(len(names), 4*maxMetricColumns)])
+}
+
+// key returns a number that is lower for a better run. It is +Inf for a run without a finite value.
+func (o *Order) key(metrics map[string]string) float64 {
+	value, err := strconv.ParseFloat(strings.TrimSpace(metrics[o.Metric]), 64)
+	switch {
+	case err != nil || math.IsNaN(value) || math.IsInf(value, 0):
+		return math.Inf(1)
+	case o.Descending:
+		return -value
+	}
+
+	return value
+}
+
+// WarnIfBestIsIncomplete warns if the first of the sorted runs has not completed. A list of names
+// does not show that.
+func WarnIfBestIsIncomplete[T any](warnings io.Writer, runs []Run[T], order Order) {
+	if order.Metric != "" && len(runs) > 0 && runs[0].State != trainer.TrainJobComplete {
+		fmt.Fprintf(warnings, "Warning: TrainJob %s has the best %q, but its state is %s\n", runs[0].Name, order.Metric, runs[0].State)
+	}
+}
+
+// metricNames returns the names of all metrics: first, if a run has it, and then the most common ones.
+func metricNames[T any](runs []Run[T], first string) []string {
+	counts := map[string]int{}
+	for _, run := range runs {
+		for name := range run.Metrics {
+			counts[name]++
+		}
+	}
+	if counts[first] > 0 {
+		counts[first] = math.MaxInt
+	}
+
+	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b)) })
+}
+
+// PrintRuns prints a table with a column for each metric. header names the Cells. It prints to notes
+// what the table lacks.
+func PrintRuns[T any](out, notes io.Writer, header []string, runs []Run[T], order Order) error {
+	all := metricNames(runs, order.Metric)
+	names := all[:min(len(all), maxMetricColumns)]
+
+	header = slices.Clone(header)
+	for _, name := range names {
+		header = append(header, strings.ToUpper(output.CollapseWhitespace(name)))
+	}
+
+	rows := [][]string{append(header, "MESSAGE")}
+	for _, run := range runs {
+		row := slices.Clone(run.Cells)
+		for _, name := range names {
+			row = append(row, run.Metrics[name])
+		}
+		rows = append(rows, append(row, textutil.Truncate(output.CollapseWhitespace(run.Message), maxMessageBytes)))
+	}
+	if err := output.PrintTable(out, rows); err != nil {
+		return err
+	}
+
+	switch {
+	case len(all) > len(names):
+		fmt.Fprintf(notes, "The table omits %s. To list all, use -o yaml.\n", output.Pluralize(len(all)-len(names), "metric"))
+	case len(all) == 0 && order.Metric == "": // Otherwise, Sort has returned this advice.
+		fmt.Fprintf(notes, "No TrainJob has reported a metric. %s.\n", howToReport)
+	}
+
+	return nil
+}
