@@ -1,6 +1,7 @@
 package frozen
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -20,6 +21,17 @@ func TestFrozenSQLite(t *testing.T) {
 	ForEachRecording(t, func(t *testing.T, r Recording) {
 		database := filepath.Join(t.TempDir(), "history.db")
 		must(t, os.WriteFile(database, r.Read(t, SQLiteFile), 0o600))
+		testDatabase(t, r, database, SQLiteRecordsFile)
+	})
+}
+
+func TestFrozenBackup(t *testing.T) {
+	t.Parallel()
+
+	ForEachRecording(t, func(t *testing.T, r Recording) {
+		database := filepath.Join(t.TempDir(), "history.db")
+		_, err := store.Restore(t.Context(), database, t.TempDir(), bytes.NewReader(r.Read(t, SQLiteFile)), nil)
+		must(t, err)
 		testDatabase(t, r, database, SQLiteRecordsFile)
 	})
 }

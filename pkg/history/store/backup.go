@@ -70,7 +70,17 @@ func openForBackup(ctx context.Context, database string) (*sql.DB, error) {
 		return nil, fmt.Errorf("invalid --database %q: %w", database, err)
 	}
 
-	db, err := openFile(database, "mode=ro")
+	db, err := openHistoryFile(ctx, database)
+	if err != nil {
+		return nil, fmt.Errorf("invalid --database %q: %w: use the same value as the history server", database, err)
+	}
+
+	return db, nil
+}
+
+// openHistoryFile opens a SQLite file read-only, and returns an error unless it has the history's tables.
+func openHistoryFile(ctx context.Context, file string) (*sql.DB, error) {
+	db, err := openFile(file, "mode=ro")
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +91,7 @@ func openForBackup(ctx context.Context, database string) (*sql.DB, error) {
 		err = errors.New("not a history database")
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("invalid --database %q: %w: use the same value as the history server", database, err), db.Close())
+		return nil, errors.Join(err, db.Close())
 	}
 
 	return db, nil

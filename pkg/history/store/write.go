@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/trainjob/controller/pkg/history"
 )
 
@@ -47,20 +49,7 @@ type encodedChange struct {
 // writeRows writes rows in one transaction. If the database rejects the data, it bisects the batch
 // to find the invalid rows.
 func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected history.RejectedError) error {
-	err := s.inTx(ctx, func(tx *sql.Tx) error {
-		w := &rowWriter{tx: tx}
-		var err error
-
-		// Close the statements before the transaction ends, when a pooler gives their session to another client.
-		if w.jobStmt, err = tx.PrepareContext(ctx, upsertJobSQL); err != nil {
-			return err
-		}
-		defer w.jobStmt.Close()
-		if w.objectStmt, err = tx.PrepareContext(ctx, upsertObjectSQL); err != nil {
-			return err
-		}
-		defer w.objectStmt.Close()
-
+	err := s.withRowWriter(ctx, upsertJobSQL, func(w *rowWriter) error {
 		for i := range rows {
 			if err := w.write(ctx, &rows[i]); err != nil {
 				return fmt.Errorf("TrainJob %s: %w", rows[i].UID, err)
@@ -90,6 +79,25 @@ type rowWriter struct {
 	tx         *sql.Tx
 	jobStmt    *sql.Stmt
 	objectStmt *sql.Stmt
+}
+
+// withRowWriter runs fn in a write transaction. jobSQL is the statement that writes a row of jobs.
+func (s *Store) withRowWriter(ctx context.Context, jobSQL string, fn func(*rowWriter) error) error {
+	return s.inTx(ctx, func(tx *sql.Tx) (err error) {
+		w := &rowWriter{tx: tx}
+
+		// Close the statements before the transaction ends, when a pooler gives their session to another client.
+		if w.jobStmt, err = tx.PrepareContext(ctx, jobSQL); err != nil {
+			return err
+		}
+		defer w.jobStmt.Close()
+		if w.objectStmt, err = tx.PrepareContext(ctx, upsertObjectSQL); err != nil {
+			return err
+		}
+		defer w.objectStmt.Close()
+
+		return fn(w)
+	})
 }
 
 // upsertJobSQL updates the row even if the version is unchanged, to clear a deletion recorded by MarkMissing.
@@ -125,10 +133,15 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 		}
 	}
 
+	return w.writeObjects(ctx, r.UID, r.objectRows)
+}
+
+// writeObjects adds objects to the record of a TrainJob, if there is one.
+func (w *rowWriter) writeObjects(ctx context.Context, uid types.UID, objects []objectRow) error {
 	var id int64
 	var digest sql.NullString
 	err := w.tx.QueryRowContext(ctx, "SELECT id, (SELECT MIN(name) FROM parts WHERE job = jobs.id AND kind = $2) FROM jobs WHERE uid = $1",
-		string(r.UID), kindSnapshot).Scan(&id, &digest)
+		string(uid), kindSnapshot).Scan(&id, &digest)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil // the TrainJob is unknown or was purged
 	}
@@ -136,7 +149,7 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 		return err
 	}
 
-	for _, p := range r.objectRows {
+	for _, p := range objects {
 		if p.kind == kindSnapshot && digest.Valid && p.name != digest.String {
 			continue // the snapshot is immutable once the TrainJob starts
 		}

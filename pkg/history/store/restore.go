@@ -1,0 +1,207 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// Restore adds the records of a backup to the database, and returns their number. The backup can be
+// from any earlier version, and a history server can use the database meanwhile. Restore removes
+// nothing and never replaces an object with an older version, so it is safe to repeat.
+//
+// adopt maps the names of namespaces to their current UIDs, and gives each of them the records of
+// the last namespace with that name in the backup. Restore needs space for a copy of the backup in tempDir.
+func Restore(ctx context.Context, database, tempDir string, backup io.Reader, adopt map[string]types.UID) (restored int, err error) {
+	// The name is constant, so that a restore removes the copy of one that was killed.
+	dir := filepath.Join(tempDir, "trainjob-history-restore")
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+		return 0, fmt.Errorf("failed to create a temporary copy: %w", err)
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
+	source, err := openCopy(ctx, filepath.Join(dir, "backup.db"), backup)
+	if err != nil {
+		return 0, err
+	}
+	defer source.Close()
+
+	previousUIDs := map[string]string{}
+	for name := range adopt {
+		if previousUIDs[name], err = source.lastNamespaceUID(ctx, name); err != nil {
+			return 0, err
+		}
+	}
+
+	target, err := Open(ctx, database)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, target.Close()) }()
+
+	if restored, err = target.copyRecords(ctx, source); err != nil {
+		return restored, fmt.Errorf("failed after %d records, so repeat the restore: %w", restored, err)
+	}
+
+	for name, uid := range adopt {
+		_, err := target.writer.ExecContext(ctx,
+			"UPDATE jobs SET namespace_uid = $1 WHERE namespace = $2 AND namespace_uid = $3", string(uid), name, previousUIDs[name])
+		if err != nil {
+			return restored, fmt.Errorf("failed to give the records to namespace %q: %w", name, err)
+		}
+	}
+
+	return restored, nil
+}
+
+// openCopy writes a backup to file, verifies that it is complete, and migrates it to the current schema.
+func openCopy(ctx context.Context, file string, backup io.Reader) (*Store, error) {
+	out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, privateMode)
+	if err != nil {
+		return nil, fmt.Errorf("failed to create a temporary copy: %w", err)
+	}
+	size, err := io.Copy(out, backup)
+	if err = errors.Join(err, out.Close()); err != nil {
+		return nil, fmt.Errorf("failed to copy the backup: %w", err)
+	}
+
+	if size == 0 {
+		return nil, errors.New("invalid backup: it is empty. To pass a backup to kubectl exec, use its flag -i")
+	}
+	if err := verifyFile(ctx, file, size); err != nil {
+		return nil, fmt.Errorf("invalid backup of %d bytes: %w: use the complete output of the backup command", size, err)
+	}
+
+	source, err := Open(ctx, file)
+	if err != nil {
+		return nil, fmt.Errorf("invalid backup: %w", err)
+	}
+
+	return source, nil
+}
+
+// verifyFile returns an error unless file is a complete and undamaged history database.
+func verifyFile(ctx context.Context, file string, size int64) error {
+	db, err := openHistoryFile(ctx, file)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+
+	// SQLite reads the missing end of the last page as zeros, which its check does not always notice.
+	var wantSize int64
+	var result string
+	err = db.QueryRowContext(ctx, "SELECT page_count * page_size, quick_check FROM pragma_page_count, pragma_page_size, pragma_quick_check").
+		Scan(&wantSize, &result)
+	switch {
+	case err != nil:
+		return err
+	case size < wantSize:
+		return fmt.Errorf("it is truncated from %d bytes", wantSize)
+	case result != "ok":
+		return fmt.Errorf("it is damaged: %s", result)
+	}
+
+	return nil
+}
+
+// lastNamespaceUID returns the UID of the last namespace with the given name that has records.
+// Earlier namespaces with that name can have belonged to other teams.
+func (s *Store) lastNamespaceUID(ctx context.Context, name string) (uid string, err error) {
+	err = s.reader.QueryRowContext(ctx,
+		"SELECT namespace_uid FROM jobs WHERE namespace = $1 AND namespace_uid <> '' ORDER BY created DESC, id DESC LIMIT 1", name).Scan(&uid)
+	if errors.Is(err, sql.ErrNoRows) {
+		return "", fmt.Errorf("cannot adopt namespace %q: the backup has no records of it. Correct the name, or omit it", name)
+	}
+	return uid, wrapReadError(err)
+}
+
+// copyRecords copies all records of source in short transactions, and returns how many it has committed.
+func (s *Store) copyRecords(ctx context.Context, source *Store) (copied int, err error) {
+	// Copying the columns that the schema has keeps a restore complete after a migration adds one.
+	columns, err := scanStrings(source.reader.QueryContext(ctx, "SELECT name FROM pragma_table_info('jobs') WHERE name <> 'id'"))
+	if err != nil {
+		return 0, wrapReadError(err)
+	}
+	ids, err := scanStrings(source.reader.QueryContext(ctx, "SELECT id FROM jobs ORDER BY id"))
+	if err != nil {
+		return 0, wrapReadError(err)
+	}
+
+	for batch := range slices.Chunk(ids, batchSize) {
+		err := s.withRowWriter(ctx, upsertColumnsSQL(columns), func(w *rowWriter) error {
+			for _, id := range batch {
+				if err := w.copyRecord(ctx, source, id, columns); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return copied, err
+		}
+		copied += len(batch)
+	}
+
+	return copied, nil
+}
+
+// upsertColumnsSQL returns the statement that inserts a row of jobs, or replaces an older version of it.
+func upsertColumnsSQL(columns []string) string {
+	var values, updates []string
+	for i, column := range columns {
+		values = append(values, "$"+strconv.Itoa(i+1))
+		updates = append(updates, column+" = excluded."+column)
+	}
+
+	return fmt.Sprintf("INSERT INTO jobs (%s) VALUES (%s) ON CONFLICT (uid) DO UPDATE SET %s WHERE excluded.version > jobs.version",
+		strings.Join(columns, ", "), strings.Join(values, ", "), strings.Join(updates, ", "))
+}
+
+// copyRecord copies the record with the given ID in source. A server that started with an empty
+// database has already recorded the TrainJobs that still exist, and their earlier objects are added.
+func (w *rowWriter) copyRecord(ctx context.Context, source *Store, id string, columns []string) error {
+	var uid types.UID
+	values := make([]any, len(columns))
+	pointers := []any{&uid}
+	for i := range values {
+		pointers = append(pointers, &values[i])
+	}
+
+	err := source.reader.QueryRowContext(ctx, "SELECT uid, "+strings.Join(columns, ", ")+" FROM jobs WHERE id = $1", id).Scan(pointers...)
+	if err != nil {
+		return wrapReadError(err)
+	}
+	if _, err := w.jobStmt.ExecContext(ctx, values...); err != nil {
+		return err
+	}
+
+	rows, err := source.reader.QueryContext(ctx, "SELECT kind, name, version, time, data FROM parts WHERE job = $1", id)
+	if err != nil {
+		return wrapReadError(err)
+	}
+	defer rows.Close()
+
+	var objects []objectRow
+	for rows.Next() {
+		var p objectRow
+		if err := rows.Scan(&p.kind, &p.name, &p.version, &p.time, &p.data); err != nil {
+			return wrapReadError(err)
+		}
+		objects = append(objects, p)
+	}
+	if err := rows.Err(); err != nil {
+		return wrapReadError(err)
+	}
+
+	return w.writeObjects(ctx, uid, objects)
+}

@@ -1,0 +1,157 @@
+package store
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+// backupOf returns a backup of a database with the given changes, and that database.
+func backupOf(t *testing.T, changes ...history.Change) ([]byte, *Store) {
+	t.Helper()
+
+	database := filepath.Join(t.TempDir(), "history.db")
+	s := openStore(t, database)
+	mustWrite(t, s, changes...)
+
+	var backup bytes.Buffer
+	must(t, StreamBackup(t.Context(), database, t.TempDir(), &backup))
+	return backup.Bytes(), s
+}
+
+// restore restores a backup, and fails the test if a temporary file remains.
+func restore(t *testing.T, database string, backup []byte, adopt map[string]types.UID) (int, error) {
+	t.Helper()
+
+	tempDir := t.TempDir()
+	n, err := Restore(t.Context(), database, tempDir, bytes.NewReader(backup), adopt)
+	if entries, err := os.ReadDir(tempDir); err != nil || len(entries) > 0 {
+		t.Errorf("got the temporary files %v (error: %v), want none", entries, err)
+	}
+	return n, err
+}
+
+func withPod(name string) func(*history.Change) {
+	return func(c *history.Change) { c.Pods = []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: name}}} }
+}
+
+func TestRestore(t *testing.T) {
+	changes := []history.Change{newChange("running", 1, withPod("first-attempt"))}
+	for i := range batchSize + 1 {
+		changes = append(changes, newChange(fmt.Sprint("old-", i), 1, withPod("pod"), withDeletion(history.DeletionReasonUnknown, 9),
+			func(c *history.Change) {
+				c.Summary.NamespaceUID = "namespace-uid"
+				c.Snapshot, c.Digest = "kind: TrainingRuntime\n", "sha256:1"
+				c.Logs = []history.Log{{Pod: "pod", Text: "naïve\x00"}}
+			}))
+	}
+	backup, original := backupOf(t, changes...)
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		// A server has started with an empty database, and keeps it open.
+		s := openStore(t, database)
+		mustWrite(t, s, newChange("new", 2), newChange("running", 2, withPod("second-attempt"), func(c *history.Change) { c.Summary.Restarts = 1 }))
+
+		for range 2 {
+			if n, err := restore(t, database, backup, nil); err != nil || n != len(changes) {
+				t.Fatalf("Restore() = %d, %v; want %d", n, err, len(changes))
+			}
+		}
+
+		for _, c := range changes[1:] {
+			if diff := cmp.Diff(mustGetRecord(t, original, c.UID), mustGetRecord(t, s, c.UID)); diff != "" {
+				t.Fatalf("unexpected record (-want +got):\n%s", diff)
+			}
+		}
+		mustGetRecord(t, s, "new-uid")
+		if running := mustGetRecord(t, s, "running-uid"); running.Restarts != 1 || len(running.Pods) != 2 || running.TrainJob.ResourceVersion != "2" {
+			t.Errorf("got %d restarts, %d pods and version %s, want the newer TrainJob with the pods of both attempts",
+				running.Restarts, len(running.Pods), running.TrainJob.ResourceVersion)
+		}
+	})
+}
+
+func TestRestoreRejectsInvalidBackups(t *testing.T) {
+	backup, s := backupOf(t, newChange("a", 1))
+	_, err := s.writer.ExecContext(t.Context(), "INSERT INTO migrations (version_id, is_applied) VALUES (1000, 1)")
+	must(t, err)
+	newer := filepath.Join(t.TempDir(), "newer.db")
+	_, err = s.writer.ExecContext(t.Context(), "VACUUM INTO $1", newer)
+	must(t, err)
+
+	damaged := bytes.Clone(backup)
+	clear(damaged[len(damaged)/2:])
+
+	for name, test := range map[string]struct {
+		backup []byte
+		want   string
+	}{
+		"empty":                 {backup: nil, want: "use its flag -i"},
+		"text":                  {backup: []byte(strings.Repeat("text\n", 100)), want: "not a database"},
+		"without its end":       {backup: backup[:len(backup)/2], want: "use the complete output"},
+		"without its last byte": {backup: backup[:len(backup)-1], want: "use the complete output"},
+		"damaged":               {backup: damaged, want: "use the complete output"},
+		"from a newer version":  {backup: []byte(readDir(t, filepath.Dir(newer))["newer.db"]), want: "schema version 1000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			if _, err := restore(t, filepath.Join(dir, "history.db"), test.backup, nil); err == nil || !strings.Contains(err.Error(), test.want) {
+				t.Errorf("got error %v, want it to contain %q", err, test.want)
+			}
+			if files := readDir(t, dir); len(files) > 0 {
+				t.Errorf("the restore has created %d files, want none", len(files))
+			}
+		})
+	}
+}
+
+func TestRestoreAdoptsNamespaces(t *testing.T) {
+	in := func(namespace string, uid types.UID, created int) func(*history.Change) {
+		return func(c *history.Change) {
+			c.Summary.Namespace, c.Summary.NamespaceUID, c.Summary.Created = namespace, uid, builders.Time(created)
+		}
+	}
+	backup, _ := backupOf(t,
+		newChange("ours", 1, in("team", "last", 2)),
+		newChange("of-earlier-team", 1, in("team", "earlier", 1)),
+		newChange("elsewhere", 1, in("other", "other", 1)))
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		s := openStore(t, database)
+		expectOwners := func(want ...types.UID) {
+			t.Helper()
+			for i, uid := range []types.UID{"ours-uid", "of-earlier-team-uid", "elsewhere-uid"} {
+				if got := mustGetRecord(t, s, uid).NamespaceUID; got != want[i] {
+					t.Errorf("%s belongs to the namespace %q, want %q", uid, got, want[i])
+				}
+			}
+		}
+
+		_, err := restore(t, database, backup, nil)
+		must(t, err)
+		expectOwners("last", "earlier", "other")
+
+		_, err = restore(t, database, backup, map[string]types.UID{"team": "rebuilt", "taem": "typo"})
+		if err == nil || !strings.Contains(err.Error(), `"taem"`) {
+			t.Errorf("got error %v, want it to name the namespace without records", err)
+		}
+		expectOwners("last", "earlier", "other")
+
+		for range 2 {
+			_, err = restore(t, database, backup, map[string]types.UID{"team": "rebuilt"})
+			must(t, err)
+			expectOwners("rebuilt", "earlier", "other")
+		}
+	})
+}
