@@ -14,7 +14,7 @@ import (
 )
 
 // scenarios lists all scenarios in their default order.
-var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large"}
+var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "history"}
 
 // options holds the command-line options. parseOptions describes them.
 type options struct {
@@ -28,20 +28,22 @@ type options struct {
 	neighbors    int
 	largeJobs    int
 	large        []int
+	history      []int
 
 	controllerManagerQPS int
 
-	limit      bool
-	quiet      time.Duration
-	clients    int
-	flags      string
-	controller string
-	before     string
-	peers      []command
-	peerCRDs   string
-	runs       int
-	out        string
-	profiles   string
+	limit         bool
+	quiet         time.Duration
+	clients       int
+	flags         string
+	controller    string
+	before        string
+	historyBefore string
+	peers         []command
+	peerCRDs      string
+	runs          int
+	out           string
+	profiles      string
 }
 
 // parseOptions parses and validates the command-line flags.
@@ -59,8 +61,11 @@ func parseOptions(args []string) (*options, error) {
 	fs.IntVar(&o.largeJobs, "large-jobs", 10, "neighbors: number of TrainJobs with thousands of tolerations")
 	fs.IntVar(&o.neighbors, "neighbors", 5000, "neighbors: number of TrainJobs to create in a burst in the noisy neighbor's namespace")
 	large := fs.String("large", "250,2000", "large: comma-separated numbers of pods, in ascending order; -n does not override it")
+	history := fs.String("history", "2000,200000", "history: comma-separated numbers of records, in ascending order; -n does not override it")
+	fs.StringVar(&o.historyBefore, "history-before", "", "history: path to a previous build of trainjob-history to compare with")
 	fs.IntVar(&o.controllerManagerQPS, "controller-manager-qps", 0,
-		"life, queued and large: requests per second for each controller of kube-controller-manager, whose own default is 20 (default 500)")
+		"life, queued and large: requests per second for each controller of kube-controller-manager, whose own default is 20. "+
+			"If set, the Job controller also has its default of 5 workers (default 500, with 20 workers)")
 	fs.DurationVar(&o.idle, "idle", 20*time.Second, "scale: how long to measure the idle controller")
 	fs.DurationVar(&o.quiet, "quiet", 1500*time.Millisecond, "period without writes after which a controller is considered idle")
 	fs.IntVar(&o.clients, "clients", 20, "number of concurrent clients that create TrainJobs")
@@ -81,9 +86,10 @@ func parseOptions(args []string) (*options, error) {
 		return nil, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
 
-	var scaleErr, largeErr, scenariosErr error
+	var scaleErr, largeErr, historyErr, scenariosErr error
 	o.scale, scaleErr = parseSizes("scale", *scale)
 	o.large, largeErr = parseSizes("large", *large)
+	o.history, historyErr = parseSizes("history", *history)
 	o.scenarios, scenariosErr = parseScenarios(*which)
 
 	if *n > 0 {
@@ -94,7 +100,7 @@ func parseOptions(args []string) (*options, error) {
 		o.neighbors = *n
 	}
 
-	return o, errors.Join(scaleErr, largeErr, scenariosErr, o.validate())
+	return o, errors.Join(scaleErr, largeErr, historyErr, scenariosErr, o.validate())
 }
 
 // addPeer adds a controller that is specified as NAME=COMMAND.

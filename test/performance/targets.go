@@ -28,6 +28,7 @@ var targets = []target{
 	// The controller skips the status of a step that takes less than a second, so a small TrainJob saves up to four writes.
 	{scenario: "large", metric: largeWritesGrowth, bound: 1.5},
 	{scenario: "large", metric: largeRestartRatio, bound: 1.1},
+	{scenario: "history", metric: historyListRatio, bound: 1.2},
 }
 
 // checkTargets prints a line for each measured target, and returns an error if any target is missed. It evaluates the
