@@ -12,17 +12,26 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/pkg/history/store"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// deployHistoryServer deploys the history server for the duration of the test, following
-// docs/admin/history.md. It also creates the PersistentVolume, because the cluster has no dynamic provisioner.
-func deployHistoryServer(t *testing.T, admin harness.Shell) {
+// runHistoryGuide runs the commands of docs/admin/history.md that start with one of the prefixes.
+func runHistoryGuide(t *testing.T, admin harness.Shell, prefixes ...string) {
+	t.Helper()
+	for _, prefix := range prefixes {
+		admin.Run(t, harness.Commands(t, "admin/history.md", prefix))
+	}
+}
+
+// installHistoryServer installs the history server with an empty volume, and returns the volume's directory.
+// It creates the PersistentVolume, because the cluster has no dynamic provisioner.
+func installHistoryServer(t *testing.T, admin harness.Shell) (disk string) {
 	t.Helper()
 	if err := os.MkdirAll(sharedDir, 0o777); err != nil {
 		t.Fatal(err)
@@ -37,25 +46,68 @@ kind: PersistentVolume
 metadata: {generateName: history-}
 spec: {accessModes: [ReadWriteOnce], capacity: {storage: 4Gi}, hostPath: {path: %q}}`, disk))
 	admin.Run(t, "kubectl create -f volume.yaml")
-	t.Cleanup(func() {
-		if out, err := env.TryKubectl(context.Background(), "delete", "-k", filepath.Join(harness.SourceDir(), "artifacts", "history")); err != nil {
-			t.Errorf("failed to delete the history server: %v\n%s", err, out)
-		}
-	})
+
 	// The image is preloaded on the nodes without a registry prefix.
 	admin.Write(t, "kustomization.yaml", strings.ReplaceAll(harness.Manifests(t, "admin/history.md")[0], "REGISTRY/", ""))
-	admin.Run(t, "ln -s . trainjob-controller; "+harness.Commands(t, "admin/history.md", "kubectl apply -k ."))
-	out, err := env.TryKubectl(t.Context(), "-n", harness.SystemNamespace,
-		"rollout", "status", "deployment/trainjob-history", "--timeout="+defaultTimeout.String())
-	if err != nil {
-		t.Fatalf("failed to roll out the history server: %v\n%s\n%s", err, out, controllerLogs(t.Context(), 50))
+	admin.Run(t, "ln -sfn . trainjob-controller")
+	runHistoryGuide(t, admin, "kubectl apply -k .", "kubectl -n trainjob-system rollout status")
+
+	return disk
+}
+
+// expectHistoryRecord forwards the server's port, and waits for the record of a completed and deleted TrainJob.
+func expectHistoryRecord(t *testing.T, admin harness.Shell, uid types.UID) {
+	// The end of the subtest stops the forwarding.
+	t.Run("record", func(t *testing.T) {
+		admin.Start(t, harness.Commands(t, "admin/history.md", "kubectl -n trainjob-system port-forward"))
+		harness.Eventually(t, defaultTimeout, func() string {
+			var record history.Record
+			body, err := harness.Get(t.Context(), "http://127.0.0.1:8090/api/v1/jobs/"+string(uid))
+			if err = errors.Join(err, json.Unmarshal([]byte(body), &record)); err != nil {
+				return err.Error()
+			}
+			if record.State != trainer.TrainJobComplete || record.Deleted.IsZero() || len(record.Pods) < 2 {
+				return fmt.Sprintf("got record %+v with %d pods, want a completed and deleted TrainJob with at least 2 pods",
+					record.Summary, len(record.Pods))
+			}
+			return ""
+		})
+	})
+}
+
+// killHistoryServer kills the server, which leaves its write-ahead log behind, and waits until the kubelet has noticed.
+func killHistoryServer(t *testing.T, ready bool) {
+	t.Helper()
+	getPod := func() *corev1.Pod {
+		pods, err := env.Core.CoreV1().Pods(harness.SystemNamespace).List(t.Context(),
+			metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=trainjob-history"})
+		if err != nil || len(pods.Items) != 1 {
+			t.Fatalf("got the pods %v (error: %v), want one", pods, err)
+		}
+		return &pods.Items[0]
 	}
+
+	if !killProcess(t, getPod(), "/trainjob-history") {
+		t.Fatal("the history server is not running")
+	}
+	harness.Eventually(t, defaultTimeout, func() string {
+		if status := getPod().Status.ContainerStatuses[0]; status.RestartCount == 0 || status.Ready != ready {
+			return fmt.Sprintf("got %+v, want a restarted container with ready=%t", status, ready)
+		}
+		return ""
+	})
 }
 
 func TestHistoryServer(t *testing.T) {
 	t.Parallel()
 	admin := env.NewShell(t)
-	deployHistoryServer(t, admin)
+	t.Cleanup(func() {
+		if out, err := env.TryKubectl(context.Background(), "delete", "-k", filepath.Join(harness.SourceDir(), "artifacts", "history")); err != nil {
+			t.Errorf("failed to delete the history server: %v\n%s", err, out)
+		}
+	})
+	disk := installHistoryServer(t, admin)
+
 	var uid types.UID
 	given(t, "the history server and a short TrainJob", torchRuntime(), withTwoProcs("-steps=10")).
 		when("it has completed", expectComplete).
@@ -63,30 +115,22 @@ func TestHistoryServer(t *testing.T) {
 			uid = s.getJob().UID
 			env.DeleteTrainJob(t, s.namespace, s.job)
 		}).
-		then("the history API returns the TrainJob and its pods through a port-forward", func(*scenario) {
-			admin.Start(t, harness.Commands(t, "admin/history.md", "kubectl -n trainjob-system port-forward"))
-			harness.Eventually(t, defaultTimeout, func() string {
-				var record history.Record
-				body, err := harness.Get(t.Context(), "http://127.0.0.1:8090/api/v1/jobs/"+string(uid))
-				if err = errors.Join(err, json.Unmarshal([]byte(body), &record)); err != nil {
-					return err.Error()
-				}
-				if record.State != trainer.TrainJobComplete || record.Deleted.IsZero() || len(record.Pods) < 2 {
-					return fmt.Sprintf("got record %+v with %d pods, want a completed and deleted TrainJob with at least 2 pods",
-						record.Summary, len(record.Pods))
-				}
-				return ""
-			})
+		then("the history API returns the TrainJob and its pods", func(*scenario) { expectHistoryRecord(t, admin, uid) }).
+		when("the database is backed up, and then damaged", func(*scenario) {
+			runHistoryGuide(t, admin, "kubectl -n trainjob-system exec deploy")
+			for _, file := range []string{"history.db", "history.db-wal"} {
+				harness.Must(t, os.WriteFile(filepath.Join(disk, file), []byte("damaged"), 0o600))
+			}
+			killHistoryServer(t, false)
 		}).
-		then("a backup contains the TrainJob", func(*scenario) {
-			admin.Run(t, harness.Commands(t, "admin/history.md", "kubectl -n trainjob-system exec"))
-			backup, err := store.Open(t.Context(), admin.Path("history.db"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer backup.Close()
-			if _, err := backup.Record(t.Context(), uid); err != nil {
-				t.Error(err)
-			}
+		when("the server gets an empty volume, and is killed once more", func(*scenario) {
+			runHistoryGuide(t, admin, "kubectl -n trainjob-system delete")
+			installHistoryServer(t, admin)
+			killHistoryServer(t, true)
+		}).
+		then("a restore brings the TrainJob back", func(*scenario) {
+			runHistoryGuide(t, admin,
+				"kubectl -n trainjob-system exec -i", "kubectl -n trainjob-system rollout restart", "kubectl -n trainjob-system rollout status")
+			expectHistoryRecord(t, admin, uid)
 		})
 }

@@ -89,7 +89,7 @@ func (i *oidcIssuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(response)
 }
 
-// startOAuth2Proxy runs oauth2-proxy with the container arguments and Secret from docs/admin/history-access.md. It returns
+// startOAuth2Proxy runs oauth2-proxy with the container arguments and Secret from docs/admin/history.md. It returns
 // the URL of a TLS-terminating reverse proxy that simulates the Ingress.
 func startOAuth2Proxy(t *testing.T, binary string, server *historyServer) string {
 	t.Helper()
@@ -100,7 +100,7 @@ func startOAuth2Proxy(t *testing.T, binary string, server *historyServer) string
 	ingress := httptest.NewTLSServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address}))
 	t.Cleanup(ingress.Close)
 
-	page, err := os.ReadFile(filepath.Join(harness.SourceDir(), "docs", "admin", "history-access.md"))
+	page, err := os.ReadFile(filepath.Join(harness.SourceDir(), "docs", "admin", "history.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,8 +109,8 @@ func startOAuth2Proxy(t *testing.T, binary string, server *historyServer) string
 	shell := env.NewShell(t)
 	shell.Write(t, "oidc.env", strings.NewReplacer("https://issuer.example.com", issuer.URL, "https://history.example.com", ingress.URL,
 		"=CLIENT_ID", "="+oidcClientID, "=COOKIE_SECRET", "="+strings.Repeat("x", 32)).Replace(settings))
-	shell.Run(t, harness.Commands(t, "admin/history-access.md", "kubectl -n trainjob-system create secret generic"))
-	shell.Write(t, "kustomization.yaml", harness.Manifests(t, "admin/history-access.md")[0])
+	shell.Run(t, harness.Commands(t, "admin/history.md", "kubectl -n trainjob-system create secret generic"))
+	shell.Write(t, "kustomization.yaml", harness.Manifests(t, "admin/history.md")[1])
 	var container corev1.Container
 	for manifest := range strings.SplitSeq(shell.Run(t, "ln -s . trainjob-controller; kubectl kustomize"), "\n---\n") {
 		var deployment appsv1.Deployment
