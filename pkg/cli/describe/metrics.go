@@ -15,15 +15,10 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/output"
-	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-const (
-	// maxMetricColumns keeps a table readable. Each TrainJob can report hundreds of metrics.
-	maxMetricColumns = 8
-	// maxMessageBytes is the width of the MESSAGE column. The status of one TrainJob has the whole message.
-	maxMessageBytes = 160
-)
+// maxMetricColumns keeps a table readable. Each TrainJob can report hundreds of metrics.
+const maxMetricColumns = 8
 
 // howToReport explains how training code reports metrics.
 const howToReport = `To report one, call update_trainjob_status(metrics={"loss": loss}) from kubeflow.trainer in your training code`
@@ -31,13 +26,17 @@ const howToReport = `To report one, call update_trainjob_status(metrics={"loss":
 // Run is a TrainJob in a comparison.
 type Run[T any] struct {
 	// Item is what the structured output formats print.
-	Item  T
-	Name  string
-	State trainer.TrainJobState
-	// Cells precede the metrics in a table, and Message follows them.
-	Cells   []string
+	Item    T
+	Name    string
+	State   trainer.TrainJobState
 	Metrics map[string]string
-	Message string
+	Row     Row
+}
+
+// Row holds the cells of a table that precede and follow the metrics.
+type Row struct {
+	Leading  []string
+	Trailing []string
 }
 
 // Order holds the flags that sort TrainJobs by a metric.
@@ -124,24 +123,22 @@ func metricNames[T any](runs []Run[T], first string) []string {
 	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b)) })
 }
 
-// PrintRuns prints a table with a column for each metric. header names the Cells. It prints to notes
-// what the table lacks.
-func PrintRuns[T any](out, notes io.Writer, header []string, runs []Run[T], order Order) error {
+// PrintRuns prints a table with a column for each metric. It prints to notes what the table lacks.
+func PrintRuns[T any](out, notes io.Writer, header Row, runs []Run[T], order Order) error {
 	all := metricNames(runs, order.Metric)
 	names := all[:min(len(all), maxMetricColumns)]
 
-	header = slices.Clone(header)
-	for _, name := range names {
-		header = append(header, strings.ToUpper(output.CollapseWhitespace(name)))
+	cells := make([]string, len(names))
+	for i, name := range names {
+		cells[i] = strings.ToUpper(output.CollapseWhitespace(name))
 	}
 
-	rows := [][]string{append(header, "MESSAGE")}
+	rows := [][]string{slices.Concat(header.Leading, cells, header.Trailing)}
 	for _, run := range runs {
-		row := slices.Clone(run.Cells)
-		for _, name := range names {
-			row = append(row, run.Metrics[name])
+		for i, name := range names {
+			cells[i] = run.Metrics[name]
 		}
-		rows = append(rows, append(row, textutil.Truncate(output.CollapseWhitespace(run.Message), maxMessageBytes)))
+		rows = append(rows, slices.Concat(run.Row.Leading, cells, run.Row.Trailing))
 	}
 	if err := output.PrintTable(out, rows); err != nil {
 		return err

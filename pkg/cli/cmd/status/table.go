@@ -12,6 +12,7 @@ import (
 	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
@@ -22,7 +23,10 @@ type statusList struct {
 }
 
 // tableHeader names the cells of newRun.
-var tableHeader = []string{"NAME", "STATE", "RESTARTS", "RUN TIME", "PROGRESS"}
+var tableHeader = describe.Row{Leading: []string{"NAME", "STATE", "RESTARTS", "RUN TIME", "PROGRESS"}, Trailing: []string{"MESSAGE"}}
+
+// maxMessageBytes is the width of the MESSAGE column. The status of one TrainJob has the whole message.
+const maxMessageBytes = 160
 
 // printTable prints one row for each TrainJob. It sends no requests.
 func printTable(o *cmdutil.Options, p *cmdutil.Printer, jobs []trainer.TrainJob, order describe.Order, now time.Time) error {
@@ -59,7 +63,7 @@ func printTable(o *cmdutil.Options, p *cmdutil.Printer, jobs []trainer.TrainJob,
 
 func newRun(job *trainer.TrainJob, now time.Time) describe.Run[*inspect.Status] {
 	s := inspect.NewStatus(&inspect.Objects{TrainJob: job}, now)
-	run := describe.Run[*inspect.Status]{Item: s, Name: s.Name, State: s.State, Metrics: map[string]string{}, Message: describe.Cause(s)}
+	run := describe.Run[*inspect.Status]{Item: s, Name: s.Name, State: s.State, Metrics: map[string]string{}}
 
 	var progress string
 	if s.Progress != nil {
@@ -72,18 +76,20 @@ func newRun(job *trainer.TrainJob, now time.Time) describe.Run[*inspect.Status] 
 	}
 
 	state := string(s.State)
+	message := describe.Cause(s)
 	switch {
 	case s.Terminating:
 		state += " (terminating)"
 	case s.Stall != nil && s.State == trainer.TrainJobRunning:
 		state += " (stalled)"
-		run.Message = s.Stall.Message
-	case run.Message != "" && s.Reason != "" && s.Reason != state:
+		message = s.Stall.Message
+	case message != "" && s.Reason != "" && s.Reason != state:
 		state += " (" + s.Reason + ")"
 	}
 
 	_, runTime := timeline.Durations(job, now)
-	run.Cells = []string{s.Name, state, fmt.Sprint(s.Restarts), output.TextIf(runTime > 0, timeline.FormatDuration(runTime)), progress}
+	run.Row.Leading = []string{s.Name, state, fmt.Sprint(s.Restarts), output.TextIf(runTime > 0, timeline.FormatDuration(runTime)), progress}
+	run.Row.Trailing = []string{textutil.Truncate(output.CollapseWhitespace(message), maxMessageBytes)}
 
 	return run
 }

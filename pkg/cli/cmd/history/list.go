@@ -1,0 +1,215 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"net/url"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/workqueue"
+
+	"github.com/trainjob/controller/pkg/cli/describe"
+	"github.com/trainjob/controller/pkg/cli/output"
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/util/textutil"
+)
+
+const (
+	// maxListedCommand is the width of the COMMAND column. Other output formats have more of the command.
+	maxListedCommand = 60
+	// maxConcurrentReads hides the latency of the network. The server reads one record at a time for
+	// each tenant, so more would not help.
+	maxConcurrentReads = 4
+	// manyRecords is the number of records from which reading them takes noticeable time.
+	manyRecords = 200
+)
+
+// listedJob is an item of the structured output.
+type listedJob struct {
+	history.Summary
+	// Metrics holds the last value of each metric. It is read only for --selector and --sort-by.
+	Metrics map[string]string `json:"metrics,omitempty"`
+}
+
+// jobList is like history.Page, and can span several pages.
+type jobList struct {
+	Jobs []listedJob `json:"jobs"`
+	Next string      `json:"next,omitempty"`
+}
+
+func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
+	if o.limit < 1 {
+		return fmt.Errorf("invalid --limit value %d: must be at least 1", o.limit)
+	}
+
+	// The best run can be the oldest one.
+	limit := o.limit
+	if o.order.Metric != "" {
+		limit = math.MaxInt32
+	}
+
+	list, err := o.readPages(ctx, c, limit)
+	if err != nil {
+		return err
+	}
+	if o.showsMetrics() {
+		if err := o.readMetrics(ctx, c, list.Jobs); err != nil {
+			return err
+		}
+	}
+
+	now := time.Now()
+	runs := make([]describe.Run[listedJob], len(list.Jobs))
+	for i := range list.Jobs {
+		runs[i] = o.newRun(&list.Jobs[i], now)
+	}
+
+	sortErr := describe.Sort(runs, o.order)
+	if o.printer.Format() != "" {
+		if sortErr != nil {
+			return sortErr
+		}
+		describe.WarnIfBestIsIncomplete(o.ErrOut, runs, o.order)
+	}
+
+	total := len(runs)
+	runs = runs[:min(total, o.limit)]
+
+	var names []string
+	list.Jobs = list.Jobs[:0]
+	for _, run := range runs {
+		list.Jobs = append(list.Jobs, run.Item)
+		names = append(names, run.Name)
+	}
+
+	err = o.printer.PrintView(list, func(out io.Writer) error { return o.printRuns(out, runs) }, names...)
+	switch {
+	case list.Next != "":
+		o.Stderr.Printf("Only the %d most recent TrainJobs are shown. Raise --limit, or filter the list.\n", len(runs))
+	case total > len(runs):
+		o.Stderr.Printf("Only the best %d of %d TrainJobs are shown. Raise --limit to see more.\n", len(runs), total)
+	}
+
+	return cmp.Or(err, sortErr)
+}
+
+func (o *historyOptions) showsMetrics() bool { return o.selector != "" || o.order.Metric != "" }
+
+// readPages returns up to limit of the TrainJobs that match the flags, most recent first.
+func (o *historyOptions) readPages(ctx context.Context, c *historyClient, limit int) (*jobList, error) {
+	query := url.Values{
+		"state":         {o.state},
+		"runtime":       {o.runtime},
+		"labelSelector": {o.selector},
+		"queue":         {o.queue},
+	}
+	if !o.all {
+		query.Set("namespace", c.namespace)
+	}
+
+	list := &jobList{Jobs: []listedJob{}}
+	for {
+		query.Set("limit", fmt.Sprint(limit-len(list.Jobs))) // The server can return fewer.
+
+		var page jobList
+		if err := c.get(ctx, &page, query, "jobs"); err != nil {
+			return nil, err
+		}
+		if page.Next != "" && page.Next == list.Next {
+			return nil, fmt.Errorf("the history server returned the page after %q twice: check that no proxy removes query parameters", page.Next)
+		}
+
+		list.Jobs = append(list.Jobs, page.Jobs...)
+		list.Next = page.Next
+		if list.Next == "" || len(list.Jobs) >= limit {
+			return list, nil
+		}
+
+		query.Set("cursor", list.Next)
+	}
+}
+
+// readMetrics sets the Metrics of jobs from their records.
+func (o *historyOptions) readMetrics(ctx context.Context, c *historyClient, jobs []listedJob) error {
+	if len(jobs) >= manyRecords {
+		o.Stderr.Printf("Reading the metrics of %d TrainJobs\n", len(jobs))
+	}
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	workqueue.ParallelizeUntil(ctx, maxConcurrentReads, len(jobs), func(i int) {
+		job := &jobs[i]
+
+		var record history.Record
+		if err := c.get(ctx, &record, nil, "jobs", url.PathEscape(string(job.UID))); err != nil {
+			cancel(fmt.Errorf("failed to read the metrics of TrainJob %s/%s: %w", job.Namespace, job.Name, err))
+			return
+		}
+
+		job.Metrics = map[string]string{}
+		for name, last := range record.LastMetrics() {
+			job.Metrics[name] = last.Value
+		}
+	})
+
+	return context.Cause(ctx)
+}
+
+// newRun returns the row of a TrainJob, with the cells that printRuns names.
+func (o *historyOptions) newRun(job *listedJob, now time.Time) describe.Run[listedJob] {
+	var deleted string
+	if job.DeletionReason != "" {
+		deleted = fmt.Sprintf("%s ago (%s)", output.FormatAge(metav1.NewTime(job.Deleted), now), job.DeletionReason)
+	}
+
+	row := describe.Row{
+		Leading: []string{
+			job.Name, string(job.State), job.Reason, job.Runtime, fmt.Sprint(job.Nodes), job.Mark() + fmt.Sprint(job.Restarts),
+			output.FormatAge(metav1.NewTime(job.Created), now), job.Mark() + formatSeconds(job.RunSeconds),
+		},
+		Trailing: []string{deleted, job.Submitter, textutil.Truncate(output.CollapseWhitespace(job.Command), maxListedCommand), job.Message},
+	}
+	if o.all {
+		row.Leading = slices.Insert(row.Leading, 0, job.Namespace)
+	}
+
+	return describe.Run[listedJob]{Item: *job, Name: job.Name, State: job.State, Metrics: job.Metrics, Row: row}
+}
+
+func (o *historyOptions) printRuns(out io.Writer, runs []describe.Run[listedJob]) error {
+	if len(runs) == 0 {
+		_, err := fmt.Fprintln(o.ErrOut, "No TrainJobs found.")
+		return err
+	}
+
+	header := describe.Row{
+		Leading:  []string{"NAME", "STATE", "REASON", "RUNTIME", "PODS", "RESTARTS", "AGE", "RUN TIME"},
+		Trailing: []string{"DELETED", "SUBMITTER", "COMMAND", "MESSAGE"},
+	}
+	if o.all {
+		header.Leading = slices.Insert(header.Leading, 0, "NAMESPACE")
+	}
+
+	notes := io.Discard
+	if o.showsMetrics() {
+		notes = o.ErrOut
+	}
+
+	err := describe.PrintRuns(out, notes, header, runs, o.order)
+	if slices.ContainsFunc(runs, func(run describe.Run[listedJob]) bool { return run.Item.Uncertain }) {
+		o.Stderr.Printf("%s\n", markExplanation)
+	}
+
+	return err
+}
+
+func formatSeconds(seconds int64) string {
+	return timeline.FormatDuration(time.Duration(seconds) * time.Second)
+}

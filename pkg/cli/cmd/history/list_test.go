@@ -1,0 +1,96 @@
+package history_test
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/auth"
+	"github.com/trainjob/controller/pkg/history/store"
+	"github.com/trainjob/controller/pkg/history/web"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+// newRecord returns a complete TrainJob of a sweep, which is more recent for a higher index. It has
+// reported each of the losses, and then another metric.
+func newRecord(index int, sweep string, losses ...string) history.Change {
+	name := fmt.Sprint("run-", index)
+	job := builders.TrainJob(name, builders.UID(types.UID(name)), builders.State(trainer.TrainJobComplete, "Done", builders.Time(index+60)))
+	job.Namespace = "default"
+	job.CreationTimestamp.Time = builders.Time(index)
+	job.Labels = map[string]string{"sweep": sweep}
+
+	change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job)}
+	for i, loss := range losses {
+		change.ProgressHistory = append(change.ProgressHistory,
+			history.ProgressPoint{Time: builders.Time(index + 2*i), Metrics: map[string]string{"loss": loss}},
+			history.ProgressPoint{Time: builders.Time(index + 2*i + 1), Metrics: map[string]string{"note\x1b[2J": "a\nb\x1b]0;c\a"}})
+	}
+
+	return change
+}
+
+func startServer(t *testing.T, changes []history.Change) *httptest.Server {
+	t.Helper()
+	database, err := store.Open(t.Context(), filepath.Join(t.TempDir(), "history.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { database.Close() })
+	if err := database.Write(t.Context(), changes); err != nil {
+		t.Fatal(err)
+	}
+
+	handler, err := (&web.Server{Store: database, Authorizer: auth.Loopback{}, Clock: clock.RealClock{}}).Handler()
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+
+	return server
+}
+
+func TestHistoryOfSweep(t *testing.T) {
+	// The best run is on the server's second page.
+	changes := []history.Change{newRecord(0, "lr", "9", "1e-3"), newRecord(1, "lr", "0", "nan"), newRecord(2, "lr")}
+	for i := 3; i < 520; i++ {
+		changes = append(changes, newRecord(i, "lr", fmt.Sprint(i)))
+	}
+	for i := 520; i < 2100; i++ {
+		changes = append(changes, newRecord(i, fmt.Sprint("other-", i)))
+	}
+	server := startServer(t, changes)
+
+	t.Run("a limit of several pages", func(t *testing.T) {
+		code, out := runHistory(t, server, "--limit=2000", "-o", "name")
+		if n := strings.Count(out, "/run-"); code != 0 || n != 2000 || !strings.Contains(out, "/run-100\nOnly the 2000 most recent") {
+			t.Errorf("got exit code %d and %d names, want 0 and the 2000 most recent ones", code, n)
+		}
+	})
+
+	for args, want := range map[string]string{
+		"-l sweep=lr --sort-by=loss --limit=2 -o jsonpath={.jobs[*].metrics.loss}":       "1e-3 3Only the best 2 of 520",
+		"-l sweep=lr --sort-by=loss --descending --limit=999 -o jsonpath={..jobs..name}": " run-3 run-0 run-2 run-1",
+		"-l sweep=lr --limit=1":                    "RUN TIME LOSS NOTE DELETED",
+		"-l sweep=other-600":                       "To report one, call",
+		"-l sweep=other-600 --sort-by=loss -oname": `error: cannot sort by "loss"`,
+	} {
+		t.Run(args, func(t *testing.T) {
+			code, out := runHistory(t, server, strings.Fields(args)...)
+			if (code != 0) != strings.HasPrefix(want, "error") || !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+				t.Errorf("got exit code %d and output that lacks %q:\n%s", code, want, out)
+			}
+			if strings.ContainsAny(out, "\x1b\a") {
+				t.Errorf("got control characters in %q", out)
+			}
+		})
+	}
+}
