@@ -47,6 +47,32 @@ kubectl create --raw /apis/trainer.kubeflow.org/v1alpha1/namespaces/default/trai
 	harness.ExpectOutput(t, shell.Run(t, inRepository(advice+"\nmake install")), "…/torch-distributed created\nInstalled into context …")
 }
 
+// kubectl trainjob run reads a ClusterTrainingRuntime and creates a TrainJob, which Kubernetes' own edit role does not allow.
+func TestInstallGrantsUserRoles(t *testing.T) {
+	uninstall(t)
+	t.Cleanup(func() { uninstall(t) })
+	shell := env.NewShell(t)
+	asEditor := " --as=developer -n " + newUser(t, "developer", "edit").namespace
+	const listRoles = "kubectl get clusterroles,clusterrolebindings -l app.kubernetes.io/name=trainjob-controller -o name"
+	before := shell.Run(t, listRoles)
+
+	shell.Run(t, inRepository("make install"))
+	// Roles are aggregated asynchronously.
+	harness.Eventually(t, harness.Timeout, func() string {
+		out, err := shell.Try(t, "kubectl get clustertrainingruntime torch-distributed"+asEditor+
+			"\nsed '/namespace: default/d' artifacts/examples/torch.yaml | kubectl create --dry-run=server -f -"+asEditor)
+		if err != nil {
+			return "a user with the edit role cannot submit a TrainJob: " + out
+		}
+		return ""
+	})
+
+	shell.Run(t, inRepository("make uninstall"))
+	if after := shell.Run(t, listRoles); after != before {
+		t.Errorf("got these roles after make uninstall:\n%s\nwant those from before make install:\n%s", after, before)
+	}
+}
+
 // TestEmptyCluster starts the controller on a cluster that has no CRDs, and then runs make install.
 func TestEmptyCluster(t *testing.T) {
 	t.Parallel()
