@@ -24,7 +24,7 @@ func cloneRepository(t *testing.T) string {
 func TestBuildBinariesAndImages(t *testing.T) {
 	prefix := cloneRepository(t)
 	expectOutput(t, prefix+"make build; bin/kubectl-trainjob --help", "rerun")
-	expectOutput(t, prefix+harness.Commands(t, "admin/deployment.md", "make image")+"tar -xOf bin/trainjob-controller.tar index.json", "manifests")
+	expectOutput(t, prefix+harness.Commands(t, "getting-started/installation.md", "make image")+"tar -xOf bin/trainjob-controller.tar index.json", "manifests")
 	expectOutput(t, prefix+"make plugin VERSION=v0.1.0; cat bin/plugin/trainjob.yaml", "version: v0.1.0")
 }
 

@@ -35,7 +35,7 @@ func TestControllerDeployment(t *testing.T) {
 func TestProfilingPortForward(t *testing.T) {
 	t.Parallel()
 	logControllerOnFailure(t)
-	env.NewShell(t).Start(t, harness.Commands(t, "admin/monitoring.md", "kubectl -n trainjob-system port-forward"))
+	env.NewShell(t).Start(t, harness.Commands(t, "admin/operations.md", "kubectl -n trainjob-system port-forward"))
 	harness.Eventually(t, defaultTimeout, func() string {
 		// The tests run in their own network namespace, so the ports used in the docs are free.
 		body, err := harness.Get(t.Context(), "http://127.0.0.1:8080/debug/pprof/goroutine?debug=1")

@@ -34,7 +34,7 @@ func TestRestoreWithoutOwnerReferences(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonSnapshotConflict, harness.Timeout)
 
 	fill := strings.NewReplacer("kubectl", "kubectl -n "+namespace, "NAME", "a")
-	env.NewShell(t).Run(t, fill.Replace(harness.Commands(t, "admin/backup.md", "kubectl delete")))
+	env.NewShell(t).Run(t, fill.Replace(harness.Commands(t, "admin/operations.md", "kubectl delete")))
 
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	checkSecrets(t, namespace, []*trainer.TrainJob{restored})

@@ -31,7 +31,7 @@ import (
 func TestDebuggingGuide(t *testing.T) {
 	harness.SkipUnlessLong(t)
 	var blocks []string
-	for _, section := range harness.Guide(t, "development/debugging.md") {
+	for _, section := range harness.Guide(t, "admin/out-of-cluster.md") {
 		blocks = append(blocks, section.Blocks...)
 	}
 	if len(blocks) != 4 {

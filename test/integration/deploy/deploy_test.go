@@ -201,7 +201,7 @@ func TestMonitoringManifests(t *testing.T) {
 	installModuleCRDs(t, "github.com/prometheus-operator/prometheus-operator@v0.93.0",
 		crds+"servicemonitors.yaml", crds+"prometheusrules.yaml")
 	env.Kubectl(t, "apply", "-f", harness.ArtifactPath("deploy", "base", "namespace.yaml"))
-	printed := env.NewShell(t).Run(t, harness.Commands(t, "admin/monitoring.md", "kubectl apply -k artifacts/monitoring"))
+	printed := env.NewShell(t).Run(t, harness.Commands(t, "admin/operations.md", "kubectl apply -k artifacts/monitoring"))
 	harness.ExpectOutput(t, printed, "prometheusrule… created\nservicemonitor… created")
 }
 
@@ -212,7 +212,7 @@ func TestDashboardSize(t *testing.T) {
 	t.Cleanup(func() {
 		_, _ = env.TryKubectl(context.Background(), "delete", "namespace", "monitoring", "--wait=false")
 	})
-	env.NewShell(t).Run(t, harness.Commands(t, "admin/monitoring.md", "kubectl -n monitoring"))
+	env.NewShell(t).Run(t, harness.Commands(t, "admin/operations.md", "kubectl -n monitoring"))
 }
 
 func TestKustomizeBuild(t *testing.T) {

@@ -24,7 +24,7 @@ func TestWaitForResult(t *testing.T) {
 			env.NewTrainJob(t, namespace, "a")
 
 			fill := strings.NewReplacer("kubectl", "kubectl -n "+namespace, "NAME", "a", "24h", "3m")
-			out, err := env.NewShell(t).Try(t, fill.Replace(harness.Commands(t, "admin/gitops.md", "")))
+			out, err := env.NewShell(t).Try(t, fill.Replace(harness.Commands(t, "admin/platforms.md", "")))
 			if !strings.Contains(out, "condition met") || (err == nil) != (state == "Complete") {
 				t.Errorf("got error %v, want the wait to end, and an error only for a failed TrainJob:\n%s", err, out)
 			}
@@ -46,7 +46,7 @@ func TestWaitForPodsAfterDeadline(t *testing.T) {
 	env.ExpireDeadline(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, harness.Timeout)
 
-	command := harness.Commands(t, "admin/cluster-failures.md", "kubectl wait")
+	command := harness.Commands(t, "admin/operations.md", "kubectl wait")
 	wait := func(timeout string) (string, error) {
 		return env.NewShell(t).Try(t, strings.NewReplacer("kubectl", "kubectl -n "+namespace, "NAME", "a", "10m", timeout).Replace(command))
 	}
