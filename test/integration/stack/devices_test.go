@@ -26,12 +26,11 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// Indexes of the YAML code blocks in docs/tasks/devices.md.
+// Indexes of the YAML code blocks in docs/tasks/data.md.
 const (
-	claimTemplateBlock = iota
-	claimTrainJobBlock
-	_ // an excerpt of the runtime
-	sliceTrainJobBlock
+	claimTemplateBlock = 2
+	claimTrainJobBlock = 3
+	sliceTrainJobBlock = 4
 )
 
 func applyManifest(t *testing.T, namespace, manifest string) {
@@ -84,7 +83,7 @@ func TestResourceClaims(t *testing.T) {
 		t.Skipf("DRA requires Kubernetes 1.34, and the cluster runs %s", server.GitVersion)
 	}
 
-	namespace, blocks := env.Namespace(t), harness.Manifests(t, "tasks/devices.md")
+	namespace, blocks := env.Namespace(t), harness.Manifests(t, "tasks/data.md")
 	publishGPUs(t)
 	runtimeManifest, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", "runtimes", "deepspeed-distributed.yaml"))
 	if err != nil {
@@ -175,7 +174,7 @@ func annotatePod(t *testing.T, pod *corev1.Pod, annotations string) {
 
 func TestTrainerReplicas(t *testing.T) {
 	t.Parallel()
-	namespace, blocks := env.Namespace(t), harness.Manifests(t, "tasks/devices.md")
+	namespace, blocks := env.Namespace(t), harness.Manifests(t, "tasks/data.md")
 	manifest, err := os.ReadFile(harness.ArtifactPath("examples", "runtimes", "jax-two-slices.yaml"))
 	harness.Must(t, err)
 	env.NewNamedRuntime(t, namespace, "jax-two-slices", harness.WithHeldPods(runtimeSpecFromManifest(t, string(manifest))))
