@@ -2,7 +2,6 @@ package web
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -13,22 +12,42 @@ import (
 	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
-const maxCharts = 12
+const (
+	// shownCharts is the number of charts that are visible until the user expands the others.
+	shownCharts = 12
+	// maxCharts limits the size of a page, because each report can have new metric names. The page
+	// lists the last values of the remaining metrics.
+	maxCharts = 256
+)
 
 // chart is a line chart of one metric. All positions are percentages of the plot area, so that the
 // browser can resize the chart without scaling its text.
 type chart struct {
 	Name string
+	X    []tick
+	Y    []tick
+	// Lines has one line for each run, even if the run did not report the metric.
+	Lines    []line
+	Failures []float64
+}
+
+// line is the curve of one run in a chart.
+type line struct {
+	// Run is the letter of the run.
+	Run string
+	// Last is empty if there are no values. Min and Max are empty if none is on the curve.
 	Last string
 	Min  string
 	Max  string
-	X    []tick
-	Y    []tick
-	// Path is the SVG path data of the line. The line has gaps where training was restarted or suspended.
-	Path     string
-	LastX    float64
-	LastY    float64
-	Failures []float64
+	// Path is the SVG path data of the curve. It has gaps where training was restarted or suspended,
+	// and where the value is not finite.
+	Path  string
+	LastX float64
+	LastY float64
+	// NonFinitePath shades the times at which the value is NaN or infinite.
+	NonFinitePath  string
+	FirstNonFinite time.Time
+	EndsNonFinite  bool
 }
 
 // tick is an axis tick mark. Its position is a percentage of the axis length.
@@ -37,92 +56,170 @@ type tick struct {
 	Label    string
 }
 
-type sample struct {
-	at    time.Time
-	value float64
+// plottedRun is a TrainJob whose metrics are drawn.
+type plottedRun struct {
+	letter   string
+	metrics  map[string]series
+	progress series
+	// timeline maps times to the x-axis. The timelines of the runs in a chart have the same duration.
+	timeline *timeline.Timeline
 }
 
-// buildCharts returns a chart for each numeric metric, sorted by name, followed by a chart of the
-// progress percentage. All charts use the same time axis as the timeline.
-func buildCharts(points []history.ProgressPoint, tl *timeline.Timeline) []chart {
-	series := map[string][]sample{}
-	var progress []sample
-	for _, p := range points {
-		if p.Percentage != nil {
-			progress = append(progress, sample{at: p.Time, value: float64(*p.Percentage)})
-		}
-		for name, text := range p.Metrics {
-			// Skip NaN and values that would overflow the axis.
-			if value, err := strconv.ParseFloat(text, 64); err == nil && math.Abs(value) < 1e300 {
-				series[name] = append(series[name], sample{at: p.Time, value: value})
-			}
-		}
+func newPlottedRun(letter string, points []history.ProgressPoint, tl *timeline.Timeline) plottedRun {
+	return plottedRun{letter: letter, metrics: collectSeries(points), progress: progressSeries(points), timeline: tl}
+}
+
+// chartSet is the template data for all charts of a page.
+type chartSet struct {
+	Shown     []chart
+	Collapsed []chart
+	// Omitted lists the metrics that have no chart, because they are not numbers or exceed maxCharts.
+	Omitted []string
+}
+
+// buildCharts returns a chart for each numeric metric in the order of metricNames, followed by a
+// chart of the progress percentage.
+func buildCharts(runs ...plottedRun) chartSet {
+	var metrics []map[string]series
+	for _, run := range runs {
+		metrics = append(metrics, run.metrics)
 	}
 
+	var set chartSet
 	var all []chart
-	for _, name := range slices.Sorted(maps.Keys(series))[:min(len(series), maxCharts)] {
-		all = append(all, newChart(name, series[name], tl))
+	for _, name := range metricNames(metrics...) {
+		isNumeric := slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.metrics[name].samples) > 0 })
+		if !isNumeric || len(all) == maxCharts {
+			set.Omitted = append(set.Omitted, name)
+			continue
+		}
+		all = append(all, newChart(name, runs, func(run plottedRun) []sample { return run.metrics[name].samples }))
 	}
 
-	if len(progress) > 0 {
-		all = append(all, newChart("Progress (%)", progress, tl))
+	if slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.progress.samples) > 0 }) {
+		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) []sample { return run.progress.samples }))
 	}
 
-	return all
+	set.Shown = all[:min(len(all), shownCharts)]
+	set.Collapsed = all[len(set.Shown):]
+	return set
 }
 
-// newChart plots samples, which must be sorted by time.
-func newChart(name string, samples []sample, tl *timeline.Timeline) chart {
-	last := samples[len(samples)-1].value
-	low := last
-	high := last
-	for _, s := range samples {
-		low = min(low, s.value)
-		high = max(high, s.value)
+// newChart plots the samples of each run on common axes.
+func newChart(name string, runs []plottedRun, getSamples func(plottedRun) []sample) chart {
+	var all []sample
+	for _, run := range runs {
+		all = append(all, getSamples(run)...)
 	}
 
-	c := chart{
-		Name: name,
-		Last: formatNumber(last, 4),
-		Min:  formatNumber(low, 4),
-		Max:  formatNumber(high, 4),
-		X:    timeAxis(tl, 4),
-	}
-
+	low, high, hasValues := valueRange(all)
 	values := valueTicks(low, high)
 	y := func(value float64) float64 {
 		return round(100 * (values[len(values)-1] - value) / (values[len(values)-1] - values[0]))
 	}
-	for _, value := range values {
-		c.Y = append(c.Y, tick{Position: y(value), Label: formatNumber(value, 5)})
+
+	c := chart{Name: name, X: timeAxis(runs[0].timeline, 4)}
+	if hasValues {
+		for _, value := range values {
+			c.Y = append(c.Y, tick{Position: y(value), Label: formatNumber(value, 5)})
+		}
 	}
 
-	for _, at := range tl.TrainJob.Failures {
-		c.Failures = append(c.Failures, tl.Position(at.Time))
+	for _, run := range runs {
+		c.Lines = append(c.Lines, newLine(run, getSamples(run), y))
+	}
+
+	// With two runs, a mark would not show whose failure it is.
+	if tl := runs[0].timeline; len(runs) == 1 {
+		for _, at := range tl.TrainJob.Failures {
+			c.Failures = append(c.Failures, tl.Position(at.Time))
+		}
+	}
+
+	return c
+}
+
+// valueRange returns the lowest and highest plottable values. found is false if there are none.
+func valueRange(samples []sample) (low, high float64, found bool) {
+	for _, s := range samples {
+		if !s.isPlottable() {
+			continue
+		}
+		if !found || s.value < low {
+			low = s.value
+		}
+		if !found || s.value > high {
+			high = s.value
+		}
+		found = true
+	}
+	return low, high, found
+}
+
+// newLine draws samples, which must be sorted by time. y maps a value to its position.
+func newLine(run plottedRun, samples []sample, y func(value float64) float64) line {
+	l := line{Run: run.letter}
+	if len(samples) == 0 {
+		return l
+	}
+
+	last := samples[len(samples)-1]
+	l.Last = formatNumber(last.value, 4)
+	l.EndsNonFinite = !last.isFinite()
+	if low, high, found := valueRange(samples); found {
+		l.Min = formatNumber(low, 4)
+		l.Max = formatNumber(high, 4)
 	}
 
 	var path strings.Builder
-	spans := tl.TrainJob.Spans
-	for i, s := range samples {
-		interrupted := i == 0
+	spans := run.timeline.TrainJob.Spans
+	interrupted := true
+	for _, s := range samples {
 		for ; len(spans) > 0 && spans[0].Start.Time.Before(s.at); spans = spans[1:] {
 			training := spans[0].Phase == timeline.PhaseRunning || spans[0].Phase == timeline.PhaseStalled
 			interrupted = interrupted || !training
 		}
-
-		c.LastX = tl.Position(s.at)
-		c.LastY = y(s.value)
-		if interrupted {
-			fmt.Fprintf(&path, "M%g %g", c.LastX, c.LastY)
+		if !s.isPlottable() {
+			interrupted = true
+			continue
 		}
-		fmt.Fprintf(&path, "L%g %g", c.LastX, c.LastY)
+
+		l.LastX = run.timeline.Position(s.at)
+		l.LastY = y(s.value)
+		if interrupted {
+			fmt.Fprintf(&path, "M%g %g", l.LastX, l.LastY)
+		}
+		fmt.Fprintf(&path, "L%g %g", l.LastX, l.LastY)
+		interrupted = false
 	}
 
-	c.Path = path.String()
-	return c
+	l.Path = path.String()
+	l.NonFinitePath, l.FirstNonFinite = shadeNonFinite(samples, run.timeline)
+	return l
 }
 
-// timeAxis returns the ticks of the time axis, labeled with the time elapsed since the TrainJob was created.
+// shadeNonFinite returns SVG path data with a rectangle for each sequence of samples that are not
+// finite, and the time of the first such sample.
+func shadeNonFinite(samples []sample, tl *timeline.Timeline) (path string, first time.Time) {
+	var b strings.Builder
+	for i := 0; i < len(samples); i++ {
+		if samples[i].isFinite() {
+			continue
+		}
+
+		start := samples[i].at
+		for i+1 < len(samples) && !samples[i+1].isFinite() {
+			i++
+		}
+		if b.Len() == 0 {
+			first = start
+		}
+		fmt.Fprintf(&b, "M%g 0V100H%gV0Z", tl.Position(start), tl.Position(samples[i].at))
+	}
+	return b.String(), first
+}
+
+// timeAxis returns the ticks of the time axis, labeled with the time elapsed since the start of the timeline.
 func timeAxis(tl *timeline.Timeline, intervals int) []tick {
 	var ticks []tick
 	for _, d := range timeline.TimeTicks(tl.Duration(), intervals) {

@@ -35,7 +35,7 @@ func TestChartAxes(t *testing.T) {
 			for i, value := range strings.Fields(values) {
 				points = append(points, history.ProgressPoint{Time: builders.Time(50 * i), Metrics: map[string]string{"loss": value}})
 			}
-			c := buildCharts(points, tl)[0]
+			c := buildCharts(newPlottedRun("A", points, tl)).Shown[0]
 			if got := strings.Join(labels(c.Y), " "); got != want {
 				t.Errorf("got value axis %q, want %q", got, want)
 			}
@@ -46,7 +46,8 @@ func TestChartAxes(t *testing.T) {
 	}
 	t.Run("line has a gap while suspended", func(t *testing.T) {
 		tl.TrainJob.Spans = []timeline.Span{{Phase: timeline.PhaseSuspended, Start: metav1.NewTime(builders.Time(120))}}
-		c := newChart("loss", []sample{{builders.Time(0), 1}, {builders.Time(100), 0.5}, {builders.Time(200), 0}}, tl)
+		samples := []sample{{builders.Time(0), 1}, {builders.Time(100), 0.5}, {builders.Time(200), 0}}
+		c := newChart("loss", []plottedRun{{timeline: tl}}, func(plottedRun) []sample { return samples }).Lines[0]
 		if want := "M0 0L0 0L50 50M100 100L100 100"; c.Path != want {
 			t.Errorf("got path %q, want %q", c.Path, want)
 		}

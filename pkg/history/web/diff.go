@@ -2,41 +2,68 @@ package web
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 
 	textdiff "github.com/rogpeppe/go-internal/diff"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 // maxDiffLines limits the number of diff lines per document.
 const maxDiffLines = 3000
 
+// runLetters name the compared TrainJobs, whose own names can be equal.
+var runLetters = [2]string{"A", "B"}
+
 // diffView is the template data for the page that compares two TrainJobs. The older TrainJob comes first.
 type diffView struct {
-	Jobs      [2]history.Summary
-	Fields    []fieldDiff
+	Runs   [2]comparedRun
+	Fields []fieldDiff
+	Charts chartSet
+	// Metrics compares the last value of each metric.
+	Metrics   []fieldDiff
 	Documents []documentDiff
 }
 
-// fieldDiff compares a summary field, or the last reported value of a metric, between two TrainJobs.
+type comparedRun struct {
+	history.Summary
+	Letter     string
+	Divergence *divergence
+}
+
+// fieldDiff compares one value between two TrainJobs.
 type fieldDiff struct {
 	Name   string
 	Values [2]string
+	// IsCode is true if the values are preformatted text.
+	IsCode bool
 }
 
-// Equal reports whether both TrainJobs have the same value.
+// Equal reports whether both TrainJobs have the same stored value.
 func (f fieldDiff) Equal() bool { return f.Values[0] == f.Values[1] }
+
+// Masked reports whether masking can hide a difference between equal values.
+func (f fieldDiff) Masked() bool { return strings.Contains(f.Values[0], redact.MaskedValue) }
 
 // documentDiff is a unified diff of two YAML documents, with three lines of context.
 type documentDiff struct {
-	Name      string
+	Name string
+	// Error explains why the documents cannot be compared.
+	Error     string
 	Lines     []diffLine
 	Truncated bool
+	// Masked quotes the masked lines that both documents have.
+	Masked string
 }
 
 // diffLine is one line of a unified diff. Sign is "-", "+", " " for context, or "@" for a hunk separator.
@@ -50,22 +77,74 @@ func (s *Server) diffPage(w http.ResponseWriter, r *http.Request, user *auth.Use
 	if len(uids) != 2 {
 		return badRequest("select exactly two TrainJobs to compare, got %d", len(uids))
 	}
-	return s.serveRecords(w, r, user, renderDiff, uids...)
+	return s.serveRecords(w, r, user, func(records []*history.Record) ([]byte, error) {
+		v := newDiffView([2]*history.Record(records), s.Clock.Now())
+		return renderPage("diff.html", v.Runs[0].Name+" and "+v.Runs[1].Name, v)
+	}, uids...)
 }
 
-func renderDiff(records []*history.Record) ([]byte, error) {
-	a := records[0]
-	b := records[1]
-	if b.Created.Before(a.Created) {
-		a, b = b, a
+func newDiffView(records [2]*history.Record, now time.Time) *diffView {
+	if records[1].Created.Before(records[0].Created) {
+		slices.Reverse(records[:])
 	}
 
-	v := &diffView{Jobs: [2]history.Summary{a.Summary, b.Summary}}
-	add := func(name string, a, b any) {
-		v.Fields = append(v.Fields, fieldDiff{Name: name, Values: [2]string{fmt.Sprint(a), fmt.Sprint(b)}})
+	runs := alignRuns(records, now)
+	v := &diffView{Fields: compareFields(records), Charts: buildCharts(runs[:]...)}
+	for i, record := range records {
+		v.Runs[i] = comparedRun{Summary: record.Summary, Letter: runLetters[i], Divergence: findDivergence(runs[i].metrics)}
 	}
+
+	a := runs[0].metrics
+	b := runs[1].metrics
+	for _, name := range metricNames(a, b) {
+		v.Metrics = append(v.Metrics, fieldDiff{Name: name, Values: [2]string{a[name].last, b[name].last}})
+	}
+
+	v.Documents = []documentDiff{
+		compareDocuments("TrainJob", records, specYAML),
+		compareDocuments("Runtime", records, snapshotYAML),
+		compareDocuments("JobSet", records, renderJobSet),
+	}
+
+	return v
+}
+
+// alignRuns puts the runs on one time axis, which starts at each run's first report. Otherwise, a
+// wait in the queue would shift a curve.
+func alignRuns(records [2]*history.Record, now time.Time) [2]plottedRun {
+	var length time.Duration
+	for _, record := range records {
+		if points := record.ProgressHistory; len(points) > 0 {
+			length = max(length, points[len(points)-1].Time.Sub(points[0].Time))
+		}
+	}
+
+	var runs [2]plottedRun
+	for i, record := range records {
+		tl := record.Timeline(now)
+		if len(record.ProgressHistory) > 0 {
+			tl.Start = metav1.NewTime(record.ProgressHistory[0].Time)
+		}
+		tl.End = metav1.NewTime(tl.Start.Add(length))
+		runs[i] = newPlottedRun(runLetters[i], record.ProgressHistory, tl)
+	}
+
+	return runs
+}
+
+// compareFields returns the rows of the summary table. It omits those that are empty for both TrainJobs.
+func compareFields(records [2]*history.Record) []fieldDiff {
+	var all []fieldDiff
+	add := func(name string, a, b any) {
+		all = append(all, fieldDiff{Name: name, Values: [2]string{fmt.Sprint(a), fmt.Sprint(b)}})
+	}
+
+	a := records[0]
+	b := records[1]
 	add("State", a.State, b.State)
 	add("Reason", a.Reason, b.Reason)
+	add("Cause", a.Message, b.Message)
+	add("Last failure", earlierFailure(a), earlierFailure(b))
 	add("Runtime", a.Runtime, b.Runtime)
 	add("Training pods", a.Nodes, b.Nodes)
 	add("GPUs", a.GPUs, b.GPUs)
@@ -73,38 +152,73 @@ func renderDiff(records []*history.Record) ([]byte, error) {
 	add("Queue time", formatSeconds(a.QueueSeconds), formatSeconds(b.QueueSeconds))
 	add("Run time", formatSeconds(a.RunSeconds), formatSeconds(b.RunSeconds))
 
-	if sourceA, sourceB := inspect.GetSource(a.TrainJob), inspect.GetSource(b.TrainJob); sourceA.Command != "" || sourceB.Command != "" {
-		add("Command", sourceA.Command, sourceB.Command)
-		add("Commit", sourceA.Revision(), sourceB.Revision())
-	}
+	programA := getProgram(a)
+	programB := getProgram(b)
+	add("Image", programA.Image, programB.Image)
+	add("Commit", inspect.GetSource(a.TrainJob).Revision(), inspect.GetSource(b.TrainJob).Revision())
+	all = append(all,
+		fieldDiff{Name: "Command", Values: [2]string{programA.Command, programB.Command}, IsCode: true},
+		fieldDiff{Name: "Labels", Values: [2]string{formatLabels(a), formatLabels(b)}, IsCode: true})
 
-	metricsA := lastMetrics(a)
-	metricsB := lastMetrics(b)
-	for _, name := range sets.List(sets.KeySet(metricsA).Union(sets.KeySet(metricsB))) {
-		add(name, metricsA[name], metricsB[name])
-	}
-
-	yamlOrError := func(yaml string, err error) string {
-		if err != nil {
-			return "# " + err.Error()
-		}
-		return yaml
-	}
-
-	v.Documents = []documentDiff{
-		diffDocuments("TrainJob", yamlOrError(specYAML(a)), yamlOrError(specYAML(b))),
-		diffDocuments("Runtime", a.Snapshot, b.Snapshot),
-		diffDocuments("JobSet", yamlOrError(renderJobSet(a)), yamlOrError(renderJobSet(b))),
-	}
-
-	return renderPage("diff.html", a.Name+" and "+b.Name, v)
+	return slices.DeleteFunc(all, func(f fieldDiff) bool { return f.Values == [2]string{} })
 }
 
-func lastMetrics(record *history.Record) map[string]string {
-	if n := len(record.ProgressHistory); n > 0 {
-		return record.ProgressHistory[n-1].Metrics
+// earlierFailure describes the last failure of a TrainJob, unless its summary already does.
+func earlierFailure(record *history.Record) string {
+	failure := record.TrainJob.Status.LastFailure
+	if failure == nil || failure.Reason == record.Reason {
+		return ""
 	}
-	return nil
+	return redact.Sanitize(trainjob.DescribeFailure(failure))
+}
+
+// formatLabels returns the labels of a TrainJob, one per line.
+func formatLabels(record *history.Record) string {
+	var lines []string
+	for _, key := range slices.Sorted(maps.Keys(record.TrainJob.Labels)) {
+		lines = append(lines, key+"="+record.TrainJob.Labels[key])
+	}
+	return strings.Join(lines, "\n")
+}
+
+func snapshotYAML(record *history.Record) (string, error) {
+	if record.Snapshot == "" {
+		return "", errNoSnapshot
+	}
+	return record.Snapshot, nil
+}
+
+// compareDocuments compares the documents that getYAML returns for the two records.
+func compareDocuments(name string, records [2]*history.Record, getYAML func(*history.Record) (string, error)) documentDiff {
+	var texts [2]string
+	for i, record := range records {
+		var err error
+		if texts[i], err = getYAML(record); err != nil {
+			return documentDiff{Name: name, Error: fmt.Sprintf("for %s, %v", runLetters[i], err)}
+		}
+	}
+
+	d := diffDocuments(name, texts[0], texts[1])
+	d.Masked = commonMaskedLines(texts[0], texts[1])
+	return d
+}
+
+// commonMaskedLines returns each masked line that is in both documents, after the line before it,
+// which names the flag or the environment variable.
+func commonMaskedLines(a, b string) string {
+	inB := sets.New(strings.Split(b, "\n")...)
+	lines := strings.Split(a, "\n")
+	var quoted []string
+	for i, line := range lines {
+		if !strings.Contains(line, redact.MaskedValue) || !inB.Has(line) || len(quoted) >= maxDiffLines {
+			continue
+		}
+		if i > 0 && !strings.Contains(lines[i-1], redact.MaskedValue) {
+			quoted = append(quoted, strings.TrimSpace(lines[i-1]))
+		}
+		quoted = append(quoted, strings.TrimSpace(line))
+	}
+	return strings.Join(quoted, "\n")
 }
 
 func diffDocuments(name, a, b string) documentDiff {

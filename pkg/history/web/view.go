@@ -21,7 +21,7 @@ var templateFiles embed.FS
 
 // templates maps each file name to its parsed template, which includes the shared page layout.
 var templates = func() map[string]*template.Template {
-	layout := template.Must(template.New("layout.html").Funcs(templateFuncs).ParseFS(templateFiles, "templates/layout.html"))
+	layout := template.Must(template.New("layout.html").Funcs(templateFuncs).ParseFS(templateFiles, "templates/layout.html", "templates/charts.html"))
 	all := map[string]*template.Template{}
 	for _, name := range []string{"list.html", "job.html", "diff.html", "error.html"} {
 		all[name] = template.Must(template.Must(layout.Clone()).ParseFS(templateFiles, "templates/"+name))
