@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
@@ -56,19 +55,6 @@ type tick struct {
 	Label    string
 }
 
-// plottedRun is a TrainJob whose metrics are drawn.
-type plottedRun struct {
-	letter   string
-	metrics  map[string]series
-	progress series
-	// timeline maps times to the x-axis. The timelines of the runs in a chart have the same duration.
-	timeline *timeline.Timeline
-}
-
-func newPlottedRun(letter string, points []history.ProgressPoint, tl *timeline.Timeline) plottedRun {
-	return plottedRun{letter: letter, metrics: collectSeries(points), progress: progressSeries(points), timeline: tl}
-}
-
 // chartSet is the template data for all charts of a page.
 type chartSet struct {
 	Shown     []chart
@@ -80,24 +66,19 @@ type chartSet struct {
 // buildCharts returns a chart for each numeric metric in the order of metricNames, followed by a
 // chart of the progress percentage.
 func buildCharts(runs ...plottedRun) chartSet {
-	var metrics []map[string]series
-	for _, run := range runs {
-		metrics = append(metrics, run.metrics)
-	}
-
 	var set chartSet
 	var all []chart
-	for _, name := range metricNames(metrics...) {
-		isNumeric := slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.metrics[name].samples) > 0 })
+	for _, name := range metricNames(runs...) {
+		isNumeric := slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.series[name]) > 0 })
 		if !isNumeric || len(all) == maxCharts {
 			set.Omitted = append(set.Omitted, name)
 			continue
 		}
-		all = append(all, newChart(name, runs, func(run plottedRun) []sample { return run.metrics[name].samples }))
+		all = append(all, newChart(name, runs, func(run plottedRun) []sample { return run.series[name] }))
 	}
 
-	if slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.progress.samples) > 0 }) {
-		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) []sample { return run.progress.samples }))
+	if slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.progress) > 0 }) {
+		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) []sample { return run.progress }))
 	}
 
 	set.Shown = all[:min(len(all), shownCharts)]

@@ -35,7 +35,7 @@ func TestChartAxes(t *testing.T) {
 			for i, value := range strings.Fields(values) {
 				points = append(points, history.ProgressPoint{Time: builders.Time(50 * i), Metrics: map[string]string{"loss": value}})
 			}
-			c := buildCharts(newPlottedRun("A", points, tl)).Shown[0]
+			c := buildCharts(newPlottedRun("A", &history.Record{ProgressHistory: points}, tl)).Shown[0]
 			if got := strings.Join(labels(c.Y), " "); got != want {
 				t.Errorf("got value axis %q, want %q", got, want)
 			}

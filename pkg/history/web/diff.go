@@ -91,13 +91,11 @@ func newDiffView(records [2]*history.Record, now time.Time) *diffView {
 	runs := alignRuns(records, now)
 	v := &diffView{Fields: compareFields(records), Charts: buildCharts(runs[:]...)}
 	for i, record := range records {
-		v.Runs[i] = comparedRun{Summary: record.Summary, Letter: runLetters[i], Divergence: findDivergence(runs[i].metrics)}
+		v.Runs[i] = comparedRun{Summary: record.Summary, Letter: runLetters[i], Divergence: findDivergence(runs[i])}
 	}
 
-	a := runs[0].metrics
-	b := runs[1].metrics
-	for _, name := range metricNames(a, b) {
-		v.Metrics = append(v.Metrics, fieldDiff{Name: name, Values: [2]string{a[name].last, b[name].last}})
+	for _, name := range metricNames(runs[:]...) {
+		v.Metrics = append(v.Metrics, fieldDiff{Name: name, Values: [2]string{runs[0].last[name].Value, runs[1].last[name].Value}})
 	}
 
 	v.Documents = []documentDiff{
@@ -126,7 +124,7 @@ func alignRuns(records [2]*history.Record, now time.Time) [2]plottedRun {
 			tl.Start = metav1.NewTime(record.ProgressHistory[0].Time)
 		}
 		tl.End = metav1.NewTime(tl.Start.Add(length))
-		runs[i] = newPlottedRun(runLetters[i], record.ProgressHistory, tl)
+		runs[i] = newPlottedRun(runLetters[i], record, tl)
 	}
 
 	return runs
@@ -148,9 +146,9 @@ func compareFields(records [2]*history.Record) []fieldDiff {
 	add("Runtime", a.Runtime, b.Runtime)
 	add("Training pods", a.Nodes, b.Nodes)
 	add("GPUs", a.GPUs, b.GPUs)
-	add("Restarts", a.Restarts, b.Restarts)
-	add("Queue time", formatSeconds(a.QueueSeconds), formatSeconds(b.QueueSeconds))
-	add("Run time", formatSeconds(a.RunSeconds), formatSeconds(b.RunSeconds))
+	add("Restarts", a.Mark()+fmt.Sprint(a.Restarts), b.Mark()+fmt.Sprint(b.Restarts))
+	add("Queue time", a.Mark()+formatSeconds(a.QueueSeconds), b.Mark()+formatSeconds(b.QueueSeconds))
+	add("Run time", a.Mark()+formatSeconds(a.RunSeconds), b.Mark()+formatSeconds(b.RunSeconds))
 
 	programA := getProgram(a)
 	programB := getProgram(b)

@@ -63,17 +63,17 @@ func TestDivergence(t *testing.T) {
 		"loss stays NaN": {
 			reports:  append([]string{"loss=1", "loss=0.25"}, slices.Repeat([]string{"loss=nan"}, 8)...),
 			diverged: true,
-			want:     []string{"loss has been NaN " + since, "last finite value was 0.25", `<b class="failure">NaN</b>`, `d="M22.22 0V100H61.11V0Z"`},
+			want:     []string{"loss has been nan " + since, "last finite value was 0.25", `<b class="failure">NaN</b>`, `d="M22.22 0V100H61.11V0Z"`},
 		},
 		"a summary follows": {
 			reports:  []string{"loss=1", "loss=2", "loss=Infinity", "train_runtime=3"},
 			diverged: true,
-			want:     []string{"loss has been +Inf " + since},
+			want:     []string{"loss has been Infinity " + since},
 		},
 		"loss was never finite": {
 			reports:  []string{"lr=1", "lr=1", "loss=-nan"},
 			diverged: true,
-			want:     []string{"loss has been NaN " + since, "loss over time"},
+			want:     []string{"loss has been -nan " + since, "loss over time"},
 		},
 		"loss recovers":  {reports: []string{"loss=1", "loss=NaN", "loss=0"}, want: []string{"where shaded", `d="M11.11 0L11.11 0M22.22 100L22.22 100"`}},
 		"another metric": {reports: []string{"loss=1 grad_norm=inf"}, want: []string{"where shaded", `<b class="failure">+Inf</b>`}},
@@ -145,7 +145,9 @@ func TestProgramOnPages(t *testing.T) {
 	own := makePopulatedChange(t, "own", "x")
 	own.TrainJob.Labels = map[string]string{"example.com/owner": "ana"}
 	own.TrainJob.Spec.Trainer = &trainer.Trainer{Image: new("llama:v2"), Command: []string{"python"}, Args: []string{"-c", "print(1)"}}
-	s := newTestServer(t, own, makePopulatedChange(t, "inherited", "--lr=1"))
+	inherited := makePopulatedChange(t, "inherited", "--lr=1")
+	inherited.TrainJob.Spec.Trainer.Image = nil
+	s := newTestServer(t, own, inherited)
 	image := builders.TorchSpec().Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Image
 
 	for path, want := range map[string][]string{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
 // sample is one reported value of a metric.
@@ -23,59 +24,60 @@ func (s sample) isFinite() bool { return !math.IsNaN(s.value) && !math.IsInf(s.v
 // isPlottable reports whether the sample is finite, and small enough not to overflow an axis.
 func (s sample) isPlottable() bool { return math.Abs(s.value) < 1e300 }
 
-// series holds the values that one TrainJob has reported for one metric.
-type series struct {
-	// last is the last value as it was reported, which need not be a number.
-	last string
-	// samples holds the numbers, including NaN and infinity, sorted by time.
-	samples []sample
-}
-
-// collectSeries returns the series of each metric by name. A report can omit any metric, so the
-// series can end at different times.
-func collectSeries(points []history.ProgressPoint) map[string]series {
-	all := map[string]series{}
+// collectSeries returns the numeric values of each metric by name, including NaN and infinity.
+func collectSeries(points []history.ProgressPoint) map[string][]sample {
+	all := map[string][]sample{}
 	for _, p := range points {
 		for name, text := range p.Metrics {
-			s := all[name]
-			s.last = text
-			if value, ok := parseMetric(text); ok {
-				s.samples = append(s.samples, sample{at: p.Time, value: value})
+			if value, err := strconv.ParseFloat(text, 64); err == nil {
+				all[name] = append(all[name], sample{at: p.Time, value: value})
+			} else if history.IsNonFinite(text) {
+				all[name] = append(all[name], sample{at: p.Time, value: math.NaN()})
 			}
-			all[name] = s
 		}
 	}
 	return all
 }
 
-// parseMetric parses a number. Unlike strconv.ParseFloat, it accepts "-nan", which C's printf writes.
-func parseMetric(text string) (value float64, ok bool) {
-	if strings.EqualFold(text, "-nan") {
-		return math.NaN(), true
-	}
-	value, err := strconv.ParseFloat(text, 64)
-	return value, err == nil
-}
-
-// progressSeries returns the series of the progress percentage.
-func progressSeries(points []history.ProgressPoint) series {
-	var s series
+// progressSeries returns the values of the progress percentage.
+func progressSeries(points []history.ProgressPoint) []sample {
+	var samples []sample
 	for _, p := range points {
 		if p.Percentage != nil {
-			s.samples = append(s.samples, sample{at: p.Time, value: float64(*p.Percentage)})
+			samples = append(samples, sample{at: p.Time, value: float64(*p.Percentage)})
 		}
 	}
-	return s
+	return samples
+}
+
+// plottedRun is a TrainJob whose metrics are drawn.
+type plottedRun struct {
+	letter   string
+	last     map[string]history.MetricValue
+	series   map[string][]sample
+	progress []sample
+	// timeline maps times to the x-axis. The timelines of the runs in a chart have the same duration.
+	timeline *timeline.Timeline
+}
+
+func newPlottedRun(letter string, record *history.Record, tl *timeline.Timeline) plottedRun {
+	return plottedRun{
+		letter:   letter,
+		last:     record.LastMetrics(),
+		series:   collectSeries(record.ProgressHistory),
+		progress: progressSeries(record.ProgressHistory),
+		timeline: tl,
+	}
 }
 
 func isLoss(name string) bool { return strings.Contains(strings.ToLower(name), "loss") }
 
 // metricNames returns the names of the metrics of all runs: "loss", then the other losses, and then
 // the rest, each sorted by name.
-func metricNames(runs ...map[string]series) []string {
+func metricNames(runs ...plottedRun) []string {
 	rank := map[string]int{}
 	for _, run := range runs {
-		for name := range run {
+		for name := range run.last {
 			switch {
 			case name == "loss":
 				rank[name] = 0
@@ -92,29 +94,24 @@ func metricNames(runs ...map[string]series) []string {
 // divergence describes a loss that became NaN or infinite, and has stayed so.
 type divergence struct {
 	Name string
-	// Value is "NaN", "+Inf" or "-Inf".
-	Value string
-	Since time.Time
-	// LastFinite is the value before Since, or "" if there is none.
+	history.MetricValue
+	// LastFinite is the value before DivergedTime, or "" if there is none.
 	LastFinite string
 }
 
 // findDivergence returns the first loss that has diverged, or nil. It ignores other metrics, because
 // a healthy run can have an infinite gradient norm or an undefined precision.
-func findDivergence(all map[string]series) *divergence {
-	for _, name := range metricNames(all) {
-		samples := all[name].samples
-		first := len(samples)
-		for first > 0 && !samples[first-1].isFinite() {
-			first--
-		}
-		if !isLoss(name) || first == len(samples) {
+func findDivergence(run plottedRun) *divergence {
+	for _, name := range metricNames(run) {
+		if !isLoss(name) || run.last[name].DivergedTime.IsZero() {
 			continue
 		}
 
-		d := &divergence{Name: name, Value: formatNumber(samples[len(samples)-1].value, 4), Since: samples[first].at}
-		if first > 0 {
-			d.LastFinite = formatNumber(samples[first-1].value, 4)
+		d := &divergence{Name: name, MetricValue: run.last[name]}
+		for _, s := range run.series[name] {
+			if s.isFinite() {
+				d.LastFinite = formatNumber(s.value, 4)
+			}
 		}
 		return d
 	}

@@ -27,15 +27,19 @@ var checksScript string
 
 // pages maps a screenshot name to the path of the page.
 var pages = map[string]string{
-	"list":        "/",
-	"job":         "/jobs/llama-tune-2-uid",
-	"recovered":   "/jobs/llama-tune-1-uid",
-	"diff":        "/diff?job=llama-tune-1-uid&job=llama-tune-2-uid",
-	"deleted":     "/jobs/whisper-small-uid",
-	"stalled":     "/jobs/vit-large-uid",
-	"unscheduled": "/jobs/stable-diffusion-xl-dreambooth-full-resolution-uid",
-	"empty":       "/?text=nothing",
-	"error":       "/jobs/missing",
+	"list":          "/",
+	"job":           "/jobs/llama-tune-2-uid",
+	"recovered":     "/jobs/llama-tune-1-uid",
+	"diff":          "/diff?job=llama-tune-1-uid&job=llama-tune-2-uid",
+	"diverged":      "/jobs/conformer-uid",
+	"diff-diverged": "/diff?job=conformer-uid&job=whisper-small-uid",
+	"invalid":       "/?labelSelector=owner:ana",
+	"nowhere":       "/nowhere",
+	"deleted":       "/jobs/whisper-small-uid",
+	"stalled":       "/jobs/vit-large-uid",
+	"unscheduled":   "/jobs/stable-diffusion-xl-dreambooth-full-resolution-uid",
+	"empty":         "/?text=nothing",
+	"error":         "/jobs/missing",
 }
 
 // emulate sets the color scheme and the viewport width in pixels.
@@ -71,7 +75,13 @@ func watchBrowserErrors(t *testing.T, ctx context.Context) func() []string {
 	}
 }
 
-var update = flag.Bool("update", false, "update the screenshots in docs/images")
+var (
+	update        = flag.Bool("update", false, "update the screenshots in docs/images")
+	screenshotDir = flag.String("screenshots", "", "directory in which to save a screenshot of every page that is checked")
+)
+
+// phoneWidth is the width of a small phone, in CSS pixels.
+const phoneWidth = 360
 
 // TestPages checks the accessibility and layout of every page. With -update, it also replaces the screenshots that exist in
 // docs/images, which have names such as history-list-dark-phone.png.
@@ -82,32 +92,52 @@ func TestPages(t *testing.T) {
 			ctx := newTab(t)
 			browserErrors := watchBrowserErrors(t, ctx)
 			runActions(t, ctx, chromedp.Navigate(baseURL+path))
-			for _, colorScheme := range []string{"light", "dark"} {
-				for device, width := range map[string]int64{"desktop": 1280, "phone": 390} {
-					if err := emulate(ctx, colorScheme, width); err != nil {
-						t.Fatal(err)
-					}
-					file := filepath.Join("..", "..", "..", "docs", "images", "history-"+name+"-"+colorScheme+"-"+device+".png")
-					if _, err := os.Stat(file); *update && err == nil {
-						screenshot, err := takeScreenshot(ctx, name)
-						if err == nil {
-							err = os.WriteFile(file, screenshot, 0o644)
-						}
-						if err != nil {
-							t.Fatal(err)
-						}
-					}
-					if violations := evaluate[[]string](t, ctx, checksScript); len(violations) > 0 {
-						t.Errorf("unexpected accessibility or layout violations in %s mode on %s:\n%s", colorScheme, device, strings.Join(violations, "\n"))
-					}
-				}
-			}
+			checkPage(t, ctx, name)
+
+			status := map[string]string{"error": "404", "nowhere": "404", "invalid": "400"}[name]
 			for _, message := range browserErrors() {
-				if name != "error" || !strings.Contains(message, "404") {
+				if status == "" || !strings.Contains(message, status) {
 					t.Errorf("unexpected browser error: %s", message)
 				}
 			}
 		})
+	}
+}
+
+// checkPage checks the accessibility and layout of the current page in both color schemes, on a desktop and on a phone.
+func checkPage(t *testing.T, ctx context.Context, name string) {
+	t.Helper()
+	for _, colorScheme := range []string{"light", "dark"} {
+		for device, width := range map[string]int64{"desktop": 1280, "phone": phoneWidth} {
+			if err := emulate(ctx, colorScheme, width); err != nil {
+				t.Fatal(err)
+			}
+
+			file := "history-" + name + "-" + colorScheme + "-" + device + ".png"
+			inDocs := filepath.Join("..", "..", "..", "docs", "images", file)
+			if _, err := os.Stat(inDocs); *update && err == nil {
+				saveScreenshot(t, ctx, name, inDocs)
+			}
+			if *screenshotDir != "" {
+				saveScreenshot(t, ctx, name, filepath.Join(*screenshotDir, file))
+			}
+
+			if violations := evaluate[[]string](t, ctx, checksScript); len(violations) > 0 {
+				t.Errorf("unexpected accessibility or layout violations on page %s in %s mode on %s:\n%s",
+					name, colorScheme, device, strings.Join(violations, "\n"))
+			}
+		}
+	}
+}
+
+func saveScreenshot(t *testing.T, ctx context.Context, page, file string) {
+	t.Helper()
+	screenshot, err := takeScreenshot(ctx, page)
+	if err == nil {
+		err = os.WriteFile(file, screenshot, 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -201,7 +231,7 @@ func TestListSortAndRefresh(t *testing.T) {
 	expectTexts(t, ctx, names, "llama-tune-4", "llama-tune-3", "llama-tune-2", "llama-tune-1")
 	expectTexts(t, ctx, "tr:has(:checked) a", "llama-tune-2")
 	expectTexts(t, ctx, "#counts a", "4 All", "1 Pending", "0 Suspended", "1 Running", "0 Stalled", "1 Complete", "1 Failed",
-		"0 Deleted before finishing")
+		"0 Deleted before finishing", "0 Unknown end not observed")
 }
 
 // isVisibleScript is a JavaScript function that reports whether the last occurrence of a text in an element is neither
@@ -228,7 +258,7 @@ func TestCauseOfLongError(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		for device, width := range map[string]int64{"desktop": 1280, "phone": 390} {
+		for device, width := range map[string]int64{"desktop": 1280, "phone": phoneWidth} {
 			t.Run(cause+" on "+device, func(t *testing.T) {
 				ctx := newTab(t)
 				isVisible := func(selector string) bool {
@@ -278,7 +308,7 @@ func TestKeyboardNavigation(t *testing.T) {
 		}
 		order = append(order, name)
 	}
-	if want := []string{"Skip to content", "TrainJob history", "Auto-refresh", "8 All", "1 Pending"}; !slices.Equal(order, want) {
+	if want := []string{"Skip to content", "TrainJob history", "Auto-refresh", "9 All", "1 Pending"}; !slices.Equal(order, want) {
 		t.Errorf("got tab order %q, want %q", order, want)
 	}
 	// Search, select two TrainJobs and compare them using only the keyboard.
@@ -296,7 +326,7 @@ func TestKeyboardNavigation(t *testing.T) {
 		{"select the first TrainJob", chromedp.KeyEvent(" ")},
 		{"focus the second TrainJob", chromedp.Focus(chromedp.CSS(`input[value="llama-tune-2-uid"]`))},
 		{"select the second TrainJob", chromedp.KeyEvent(" ")},
-		{"focus the compare button", chromedp.Focus(chromedp.CSS(".actions button"))},
+		{"focus the compare button", chromedp.Focus(chromedp.CSS("#compare button"))},
 		{"compare", chromedp.KeyEvent(kb.Enter)},
 		{"wait for the diff", chromedp.WaitVisible(chromedp.CSS(".compare"))},
 	} {
