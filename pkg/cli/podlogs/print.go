@@ -4,18 +4,15 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/output"
-	"github.com/trainjob/controller/pkg/inspect"
 )
 
 // maxLineBytes is the length at which a log line is split.
@@ -53,20 +50,26 @@ func (p *logPrinter) hasPrinted() bool { return !p.printed.time.IsZero() }
 
 // printLog prints the part of a container's log that the printer has not printed yet.
 func printLog(ctx context.Context, c *cluster.Client, pod string, options corev1.PodLogOptions, printer *logPrinter) error {
-	options.Timestamps = true
 	if printer.hasPrinted() {
 		options.SinceTime = &metav1.Time{Time: printer.printed.time}
 		options.SinceSeconds = nil
 		options.TailLines = nil
 	}
 
-	response, err := c.Core.Pods(c.Namespace).GetLogs(pod, &options).Stream(ctx)
+	response, err := openLog(ctx, c, pod, options)
 	if err != nil {
 		return err
 	}
 	defer response.Close()
 
 	return printer.print(response)
+}
+
+// openLog requests a log in the format that logPrinter reads.
+func openLog(ctx context.Context, c *cluster.Client, pod string, options corev1.PodLogOptions) (io.ReadCloser, error) {
+	options.Timestamps = true
+
+	return c.Core.Pods(c.Namespace).GetLogs(pod, &options).Stream(ctx)
 }
 
 // print prints a response whose lines start with timestamps. It uses one write per line, so that
@@ -150,25 +153,4 @@ func readSegment(reader *bufio.Reader) (string, error) {
 	}
 
 	return segment.String(), nil
-}
-
-// Print prints logs one after another, and reports whether it could read all of them. It returns an
-// error that affects all logs, and prints any other.
-func (l *Selection) Print(ctx context.Context, c *cluster.Client, containers []Container, indexes inspect.Indexes) (complete bool, _ error) {
-	complete = true
-	for _, container := range containers {
-		pod := container.Pod
-		printer := &logPrinter{out: l.Out, prefix: l.prefixOf(container, indexes)}
-
-		err := printLog(ctx, c, pod.Name, l.podLogOptions(container.name), printer)
-		if apierrors.IsForbidden(err) || l.Out.Err() != nil || ctx.Err() != nil {
-			return false, err
-		}
-		if err != nil {
-			fmt.Fprintf(l.ErrOut, "%s%s: %v\n", printer.prefix, pod.Name, err)
-			complete = false
-		}
-	}
-
-	return complete, nil
 }
