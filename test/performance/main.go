@@ -69,6 +69,7 @@ func run(ctx context.Context, o *options, out *os.File) (_ *results, err error) 
 		"pods":      b.runPodsScenario,
 		"neighbors": b.runNeighborsScenario,
 		"large":     b.runLargeScenario,
+		"plugin":    b.runPluginScenario,
 		"history":   b.runHistoryScenario,
 	}
 	var errs []error

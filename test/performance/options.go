@@ -14,7 +14,7 @@ import (
 )
 
 // scenarios lists all scenarios in their default order.
-var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "history"}
+var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "plugin", "history"}
 
 // options holds the command-line options. parseOptions describes them.
 type options struct {
@@ -28,6 +28,7 @@ type options struct {
 	neighbors    int
 	largeJobs    int
 	large        []int
+	plugin       []int
 	history      []int
 
 	controllerManagerQPS int
@@ -63,6 +64,8 @@ func parseOptions(args []string) (*options, error) {
 	large := fs.String("large", "250,2000", "large: comma-separated numbers of pods, in ascending order; -n does not override it")
 	history := fs.String("history", "2000,200000", "history: comma-separated numbers of records, in ascending order; -n does not override it")
 	fs.StringVar(&o.historyBefore, "history-before", "", "history: path to a previous build of trainjob-history to compare with")
+	plugin := fs.String("plugin", "50,500",
+		"plugin: comma-separated numbers of TrainJobs in a sweep, in ascending order, with which the other inputs grow; -n does not override it")
 	fs.IntVar(&o.controllerManagerQPS, "controller-manager-qps", 0,
 		"life, queued and large: requests per second for each controller of kube-controller-manager, whose own default is 20. "+
 			"If set, the Job controller also has its default of 5 workers (default 500, with 20 workers)")
@@ -86,10 +89,11 @@ func parseOptions(args []string) (*options, error) {
 		return nil, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
 
-	var scaleErr, largeErr, historyErr, scenariosErr error
+	var scaleErr, largeErr, pluginErr, historyErr, scenariosErr error
 	o.scale, scaleErr = parseSizes("scale", *scale)
 	o.large, largeErr = parseSizes("large", *large)
 	o.history, historyErr = parseSizes("history", *history)
+	o.plugin, pluginErr = parseSizes("plugin", *plugin)
 	o.scenarios, scenariosErr = parseScenarios(*which)
 
 	if *n > 0 {
@@ -100,7 +104,7 @@ func parseOptions(args []string) (*options, error) {
 		o.neighbors = *n
 	}
 
-	return o, errors.Join(scaleErr, largeErr, historyErr, scenariosErr, o.validate())
+	return o, errors.Join(scaleErr, largeErr, pluginErr, historyErr, scenariosErr, o.validate())
 }
 
 // addPeer adds a controller that is specified as NAME=COMMAND.

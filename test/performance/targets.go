@@ -28,6 +28,12 @@ var targets = []target{
 	// The controller skips the status of a step that takes less than a second, so a small TrainJob saves up to four writes.
 	{scenario: "large", metric: largeWritesGrowth, bound: 1.5},
 	{scenario: "large", metric: largeRestartRatio, bound: 1.1},
+	{scenario: "plugin", metric: pluginStatusRequests, bound: 10},
+	{scenario: "plugin", metric: pluginStatusRatio, bound: 2},
+	{scenario: "plugin", metric: pluginLogsRatio, bound: 0.2},
+	{scenario: "plugin", metric: pluginRejectRatio, bound: 2},
+	{scenario: "plugin", metric: pluginCompletionMissing, bound: 0},
+	{scenario: "plugin", metric: pluginHistoryMissing, bound: 0},
 	{scenario: "history", metric: historyListRatio, bound: 1.2},
 }
 
