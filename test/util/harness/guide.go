@@ -41,10 +41,10 @@ func Guide(t *testing.T, page string) []Section {
 			block, documented = &strings.Builder{}, true
 		case block != nil && line == "```":
 			last := &sections[len(sections)-1]
-			if documented {
-				last.Output[len(last.Output)-1] = block.String()
-			} else {
+			if !documented {
 				last.Blocks, last.Output = append(last.Blocks, block.String()), append(last.Output, "")
+			} else if len(last.Output) > 0 { // Otherwise, the text is not the output of a command.
+				last.Output[len(last.Output)-1] = block.String()
 			}
 			block, documented = nil, false
 		case block != nil:
