@@ -1,6 +1,23 @@
 """A Lightning Trainer that saves a checkpoint when its pod is stopped, and resumes at the next step.
 
 Run it with "python train.py", or in a cluster as docs/tasks/checkpoints.md shows.
+
+When you adapt it:
+- Use DDP. With a sharded model, the second save fails with "Directory not empty".
+- Do not resume from the last.ckpt of ModelCheckpoint. Lightning copies it over the previous one, so a
+  kill can destroy both. To keep the best model with ModelCheckpoint, give it a fixed dirpath, or each
+  restart forgets the best score.
+- Have at least two steps in each epoch. The callbacks never save after an epoch's last step, so a
+  signal in that step is handled after the validation and the next step.
+- Keep ResumingSampler, because Lightning restores the step but not the position in the data. Ignore
+  the warning that the DataLoader is not resumable. Do not use drop_last or limit_train_batches, and do
+  not change accumulate_grad_batches between runs.
+- With dropout, seed each step as the PyTorch example does. Lightning does not save the state of its
+  random number generators, so a resumed run would end with different weights.
+- Call save after fit, or the checkpoint lacks the steps since the last periodic save.
+
+With val_check_interval, a stop can skip the validation of the saved step, which then cannot become the
+best checkpoint. A restart after EarlyStopping has stopped training runs another epoch.
 """
 
 import math

@@ -2,6 +2,20 @@
 the next step, also with another number of ranks.
 
 Run it with "python train.py", or in a cluster as docs/tasks/checkpoints.md shows.
+
+When you adapt it:
+- Call save and resume on every rank.
+- Save each step only once. A second save overwrites a complete checkpoint, so a kill can destroy it.
+- Create learning rate schedulers before resume, or a warm-up overwrites the loaded learning rate. Add
+  "scheduler": pickle.dumps(scheduler.state_dict()) to the dictionary in both functions, and call
+  scheduler.load_state_dict(pickle.loads(state["scheduler"])) after loading. Without pickle, loading
+  corrupts the milestones of MultiStepLR.
+- Run no backward pass before resume. If a parameter has a gradient, the optimizer's state is silently
+  not loaded.
+- Freeze unused parameters with requires_grad_(False), or resume fails with "Missing key".
+- Do not use torchdata's StatefulDataLoader, which repeats samples when the number of ranks changes.
+
+A kill during a save leaves a directory without .metadata. You can delete it while no TrainJob is running.
 """
 
 import os

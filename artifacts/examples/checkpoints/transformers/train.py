@@ -1,6 +1,19 @@
 """A transformers Trainer that saves a checkpoint when its pod is stopped, and resumes at the next step.
 
 Run it with "python train.py", or in a cluster as docs/tasks/checkpoints.md shows.
+
+When you adapt it:
+- Keep SaveOnSigterm last in the callbacks, because it exits.
+- Do not use get_last_checkpoint or resume_from_checkpoint=True. They select the newest directory even
+  if it is half written, and then every restart fails.
+- Leave save_total_limit unset. It counts incomplete checkpoints too, and deletes old ones before the
+  new one is marked.
+- Create an empty file named "complete" in any checkpoint from before you added MarkComplete.
+- Set dataloader_multiprocessing_context only together with dataloader_num_workers.
+
+With eval_strategy="epoch", a stop can skip the evaluation of the saved step, which then cannot become
+the best checkpoint. If max_steps ends in the middle of an epoch, a restart after the last step trains
+one more. The example uses DDP, and is not tested with FSDP or DeepSpeed.
 """
 
 import os
