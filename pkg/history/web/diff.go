@@ -17,6 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // maxDiffLines limits the number of diff lines per document.
@@ -99,7 +100,7 @@ func newDiffView(records [2]*history.Record, now time.Time) *diffView {
 	}
 
 	v.Documents = []documentDiff{
-		compareDocuments("TrainJob", records, specYAML),
+		compareDocuments("TrainJob", records, comparableSpecYAML),
 		compareDocuments("Runtime", records, snapshotYAML),
 		compareDocuments("JobSet", records, renderJobSet),
 	}
@@ -142,7 +143,9 @@ func compareFields(records [2]*history.Record) []fieldDiff {
 	add("State", a.State, b.State)
 	add("Reason", a.Reason, b.Reason)
 	add("Cause", a.Message, b.Message)
-	add("Last failure", earlierFailure(a), earlierFailure(b))
+	if failureA, failureB := lastFailure(a), lastFailure(b); failureA != a.Message || failureB != b.Message {
+		add("Last failure", failureA, failureB)
+	}
 	add("Runtime", a.Runtime, b.Runtime)
 	add("Training pods", a.Nodes, b.Nodes)
 	add("GPUs", a.GPUs, b.GPUs)
@@ -161,13 +164,13 @@ func compareFields(records [2]*history.Record) []fieldDiff {
 	return slices.DeleteFunc(all, func(f fieldDiff) bool { return f.Values == [2]string{} })
 }
 
-// earlierFailure describes the last failure of a TrainJob, unless its summary already does.
-func earlierFailure(record *history.Record) string {
+// lastFailure describes the last failure of a TrainJob in the format of Summary.Message, or returns "".
+func lastFailure(record *history.Record) string {
 	failure := record.TrainJob.Status.LastFailure
-	if failure == nil || failure.Reason == record.Reason {
+	if failure == nil {
 		return ""
 	}
-	return redact.Sanitize(trainjob.DescribeFailure(failure))
+	return textutil.TruncateMiddle(redact.Sanitize(trainjob.DescribeFailure(failure)))
 }
 
 // formatLabels returns the labels of a TrainJob, one per line.
@@ -177,6 +180,13 @@ func formatLabels(record *history.Record) string {
 		lines = append(lines, key+"="+record.TrainJob.Labels[key])
 	}
 	return strings.Join(lines, "\n")
+}
+
+func comparableSpecYAML(record *history.Record) (string, error) {
+	if !hasSpec(record) {
+		return "", errNoSpec
+	}
+	return specYAML(record)
 }
 
 func snapshotYAML(record *history.Record) (string, error) {
@@ -212,9 +222,9 @@ func commonMaskedLines(a, b string) string {
 			continue
 		}
 		if i > 0 && !strings.Contains(lines[i-1], redact.MaskedValue) {
-			quoted = append(quoted, strings.TrimSpace(lines[i-1]))
+			quoted = append(quoted, lines[i-1])
 		}
-		quoted = append(quoted, strings.TrimSpace(line))
+		quoted = append(quoted, line)
 	}
 	return strings.Join(quoted, "\n")
 }

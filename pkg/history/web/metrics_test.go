@@ -123,7 +123,7 @@ func TestCompareCauses(t *testing.T) {
 
 	expectTexts(t, s.get(t, "/diff?job=a-uid&job=b-uid", http.StatusOK),
 		"<td>KeyError: 'label'</td><td>ValueError: shape</td>", "− A: llama", "+ B: llama")
-	expectTexts(t, s.get(t, "/diff?job=a-uid&job=c-uid", http.StatusOK), "<td>–</td><td>OSError: disk full")
+	expectTexts(t, s.get(t, "/diff?job=a-uid&job=c-uid", http.StatusOK), "<td>OSError: disk full")
 }
 
 func TestCompareAdmitsItsLimits(t *testing.T) {
@@ -134,10 +134,21 @@ func TestCompareAdmitsItsLimits(t *testing.T) {
 		return change
 	}
 	page := newTestServer(t, masked("a"), masked("b")).get(t, "/diff?job=a-uid&job=b-uid", http.StatusOK)
-	expectTexts(t, page, "Masked values may differ", "Masked values cannot be compared", "- --token\n- (masked)",
+	expectTexts(t, page, "Masked values may differ", "Masked values cannot be compared", "- --token\n    - (masked)",
 		"Cannot be compared: for A, no runtime snapshot was recorded")
 	if strings.Contains(page, "No differences") {
 		t.Errorf("the page claims that there are no differences:\n%s", page)
+	}
+}
+
+func TestRecordWithoutSpec(t *testing.T) {
+	change := makePopulatedChange(t, "large", "x")
+	change.TrainJob.Spec = trainer.TrainJobSpec{RuntimeRef: trainer.RuntimeRef{Name: "torch"}}
+	s := newTestServer(t, change)
+
+	expectTexts(t, s.get(t, "/diff?job=large-uid&job=large-uid", http.StatusOK), "Cannot be compared: for A, the TrainJob's spec was not recorded")
+	if page := s.get(t, "/jobs/large-uid", http.StatusOK); strings.Contains(page, "<dt>Image") {
+		t.Errorf("the page shows the runtime's image, which the TrainJob may have overridden:\n%s", page)
 	}
 }
 
@@ -151,9 +162,9 @@ func TestProgramOnPages(t *testing.T) {
 	image := builders.TorchSpec().Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Image
 
 	for path, want := range map[string][]string{
-		"/jobs/own-uid":                       {"llama:v2", "python -c 'print(1)'", `href="/?labelSelector=example.com%2fowner%3Dana">example.com/owner=ana`},
+		"/jobs/own-uid":                       {"llama:v2", "python <span>-c</span> 'print(1)'", `href="/?labelSelector=example.com%2fowner%3Dana">example.com/owner=ana`},
 		"/jobs/inherited-uid":                 {"<dd>" + image + "</dd>", "--lr=1"},
-		"/diff?job=own-uid&job=inherited-uid": {"<td>llama:v2</td><td>" + image, "python -c 'print(1)'", "example.com/owner=ana"},
+		"/diff?job=own-uid&job=inherited-uid": {"<td>llama:v2</td><td>" + image, "python <span>-c</span> 'print(1)'", "example.com/owner=ana"},
 	} {
 		beforeYAML, _, _ := strings.Cut(s.get(t, path, http.StatusOK), `id="metrics"`)
 		expectTexts(t, beforeYAML, want...)

@@ -21,9 +21,17 @@ type program struct {
 	Command string
 }
 
+// hasSpec reports whether a record has the TrainJob's spec. It does not if the TrainJob was too large,
+// or is known only from events. The API server defaults runtimeRef.kind, so every whole spec has it.
+func hasSpec(record *history.Record) bool { return record.TrainJob.Spec.RuntimeRef.Kind != nil }
+
 // getProgram returns the image and the command as the user or the runtime specified them, without
 // the wrappers that rendering adds.
 func getProgram(record *history.Record) program {
+	if !hasSpec(record) {
+		return program{} // The spec may have overridden the runtime.
+	}
+
 	container := runtimeContainer(record.Snapshot)
 	overrides := ptr.Deref(record.TrainJob.Spec.Trainer, trainer.Trainer{})
 	if overrides.Command != nil {

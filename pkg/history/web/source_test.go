@@ -28,7 +28,7 @@ func TestSourceOnPages(t *testing.T) {
 		"/jobs/llama-uid":                  {command, commit, "alice", "gpt on claim results"},
 		"/diff?job=llama-uid&job=bert-uid": {command, commit},
 	} {
-		page := strings.ReplaceAll(server.get(t, path, http.StatusOK), "<wbr>", "")
+		page := strings.NewReplacer("<wbr>", "", "<span>", "", "</span>", "").Replace(server.get(t, path, http.StatusOK))
 		for _, want := range texts {
 			if !strings.Contains(page, want) {
 				t.Errorf("%s does not contain %q", path, want)

@@ -50,6 +50,7 @@ var templateFuncs = template.FuncMap{
 	"failureDetails":  inspect.FailureDetails,
 	"isRelayed":       trainjob.IsRelayed,
 	"wordBreaks":      insertWordBreaks,
+	"wholeFlags":      keepFlagsWhole,
 }
 
 func formatSeconds(n int64) string { return timeline.FormatDuration(time.Duration(n) * time.Second) }
@@ -61,6 +62,14 @@ var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])|([_./])`)
 // allows line breaks at word boundaries.
 func insertWordBreaks(text string) template.HTML {
 	return template.HTML(wordBoundary.ReplaceAllString(template.HTMLEscapeString(text), "$1$3<wbr>$2"))
+}
+
+// flagWord matches a command-line flag with its value, and the white space before it.
+var flagWord = regexp.MustCompile(`(^|\s)(-\S+)`)
+
+// keepFlagsWhole escapes a command, and prevents line breaks at the hyphens of its flags.
+func keepFlagsWhole(command string) template.HTML {
+	return template.HTML(flagWord.ReplaceAllString(template.HTMLEscapeString(command), `$1<span>$2</span>`))
 }
 
 // formatTimestamp renders t as a <time> element in UTC. page.js converts it to the browser's time zone.

@@ -231,7 +231,7 @@ func TestListSortAndRefresh(t *testing.T) {
 	expectTexts(t, ctx, names, "llama-tune-4", "llama-tune-3", "llama-tune-2", "llama-tune-1")
 	expectTexts(t, ctx, "tr:has(:checked) a", "llama-tune-2")
 	expectTexts(t, ctx, "#counts a", "4 All", "1 Pending", "0 Suspended", "1 Running", "0 Stalled", "1 Complete", "1 Failed",
-		"0 Deleted before finishing", "0 Unknown end not observed")
+		"0 Deleted before finishing", "0 Unknown outcome")
 }
 
 // isVisibleScript is a JavaScript function that reports whether the last occurrence of a text in an element is neither
