@@ -1,4 +1,4 @@
-# Installs the Helm chart with Argo CD. Set repoURL and the image. See docs/admin/gitops.md.
+# Installs the Helm chart with Argo CD. Set repoURL and the image. See docs/admin/platforms.md#pipelines-and-gitops.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:

@@ -1,4 +1,4 @@
-# A merge patch for Argo CD's argocd-cm ConfigMap that adds a health check for TrainJobs. See docs/admin/gitops.md.
+# A merge patch for Argo CD's argocd-cm ConfigMap that adds a health check for TrainJobs. See docs/admin/platforms.md#pipelines-and-gitops.
 apiVersion: v1
 kind: ConfigMap
 metadata:

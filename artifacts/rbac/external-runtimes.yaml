@@ -14,7 +14,7 @@
 #     verbs: [get]
 #
 # The controller needs only `get`: it reads external runtimes by name and does not watch them.
-# See docs/admin/external-runtimes.md.
+# See docs/admin/runtimes.md#external-runtimes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

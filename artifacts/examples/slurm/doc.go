@@ -1,5 +1,5 @@
 // Command slurm is an example controller for an external runtime. It runs TrainJobs that reference a
-// SlurmRuntime, using a Kubernetes Job in place of a real batch system. See docs/admin/external-runtimes.md for
+// SlurmRuntime, using a Kubernetes Job in place of a real batch system. See docs/admin/runtimes.md#external-runtimes for
 // the contract that it implements.
 //
 // Like a third-party controller, it uses the dynamic client and imports none of this project's packages.

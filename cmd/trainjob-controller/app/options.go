@@ -187,7 +187,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs = sections.FlagSet("progress")
 	fs.BoolVar(&o.Progress.Enabled, "progress-server", o.Progress.Enabled,
 		"Accept progress reports from training pods. Requires --webhook and the RBAC rules in artifacts/rbac/progress. "+
-			"See docs/tasks/progress.md. Must be the same on all replicas.")
+			"See docs/tasks/clients.md#report-training-progress. Must be the same on all replicas.")
 	fs.StringVar(&o.Progress.BindAddress, "progress-bind-address", o.Progress.BindAddress,
 		"Address (host:port) that the progress server binds to.")
 	fs.StringVar(&o.Progress.URL, "progress-url", o.Progress.URL,

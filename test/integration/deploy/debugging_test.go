@@ -27,7 +27,7 @@ import (
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// TestDebuggingGuide runs the commands of docs/development/debugging.md against an installation with the progress server.
+// TestDebuggingGuide runs the debugging commands of docs/admin/out-of-cluster.md against an installation with the progress server.
 func TestDebuggingGuide(t *testing.T) {
 	harness.SkipUnlessLong(t)
 	var blocks []string

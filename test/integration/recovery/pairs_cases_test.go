@@ -112,7 +112,7 @@ func (p pair) secondPodIsStopping() bool {
 
 // secondFollowsRestart reports whether the attempt has ended before the second event. An exit with code 0 does not fail the Job,
 // so it is the restart that deletes the other pod. A node fault is then not recorded, as
-// docs/reference/recovery-limitations.md#pods-return-to-a-faulty-node describes.
+// docs/reference/recovery.md#pods-return-to-a-faulty-node describes.
 func (p pair) secondFollowsRestart() bool { return p.first == shutdown0 }
 
 // rootCauses returns the event that the status must show, or both if they are of the same kind.

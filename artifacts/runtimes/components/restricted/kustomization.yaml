@@ -1,5 +1,5 @@
 # Makes the bundled runtimes, except flux-distributed, meet the restricted Pod Security Standard.
-# See docs/admin/pod-security.md.
+# See docs/admin/runtimes.md#restricted-pod-security.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,4 +1,4 @@
-# The cases of TestDiagnostics. See diagnosticCase for the fields, and docs/development/diagnostics.md for the results.
+# The cases of TestDiagnostics. See diagnosticCase for the fields, and docs/development/testing.md#diagnostics-suite for the results.
 
 # The core cases need only PyTorch and Hydra, so they also run on other versions of PyTorch.
 
