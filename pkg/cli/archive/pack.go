@@ -43,6 +43,9 @@ func (d *Directory) write(out io.Writer) error {
 	compressor := gzip.NewWriter(out)
 	archive := tar.NewWriter(compressor)
 	for _, name := range d.paths() {
+		if !d.confirm(name) {
+			continue
+		}
 		if err := d.writeEntry(archive, name); err != nil {
 			return err
 		}
