@@ -10,8 +10,11 @@ import (
 	"time"
 )
 
-// timedRounds is the number of times that compare runs each command.
-const timedRounds = 3
+// compare runs each command maxRounds times, but starts no round after maxCompareTime.
+const (
+	maxRounds      = 7
+	maxCompareTime = 10 * time.Second
+)
 
 // terminal runs a user's commands.
 type terminal struct {
@@ -51,11 +54,12 @@ func (t *terminal) run(ctx context.Context, command invocation) (string, time.Du
 	return out, took, nil
 }
 
-// compare runs two commands in turn, and records the median time of each and their ratio. The
-// metric of the ratio is "NAME / BASELINE NAME".
+// compare runs two commands in turn, and records the median time of each and their ratio.
+// The name of that metric is "OURS / BASELINE", and its parts name the times.
 func (t *terminal) compare(ctx context.Context, rec *recorder, ratio string, ours, baseline invocation) error {
 	var seconds [2][]float64
-	for range timedRounds {
+	start := time.Now()
+	for round := 0; round < maxRounds && time.Since(start) < maxCompareTime; round++ {
 		for i, command := range []invocation{ours, baseline} {
 			_, took, err := t.run(ctx, command)
 			if err != nil {
