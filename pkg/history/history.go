@@ -41,8 +41,8 @@ const (
 	DeletionReasonTTLExpired DeletionReason = "TTLExpired"
 	// DeletionReasonRequested means that a user or another controller deleted the TrainJob.
 	DeletionReasonRequested DeletionReason = "Requested"
-	// DeletionReasonUnknown means that the history server did not observe the deletion. The record
-	// contains the last observed state.
+	// DeletionReasonUnknown means that the history server did not observe the deletion, and no
+	// event explains it.
 	DeletionReasonUnknown DeletionReason = "Unknown"
 )
 
@@ -81,6 +81,8 @@ type Summary struct {
 	QueueSeconds   int64     `json:"queueSeconds"`
 	RunSeconds     int64     `json:"runSeconds"`
 	LastUpdateTime time.Time `json:"-"`
+	// Initializing is true while a Running TrainJob runs its initializers, which counts as queue time.
+	Initializing bool `json:"-"`
 	// Uncertain is true if the TrainJob disappeared before its final status was observed. State is
 	// then the outcome that its events report, or timeline.StateUnknown. Restarts, QueueSeconds and
 	// RunSeconds are estimates.
@@ -96,9 +98,11 @@ type Transition = timeline.Transition
 
 // ProgressPoint is a single training progress report.
 type ProgressPoint struct {
-	Time       time.Time         `json:"time"`
-	Percentage *int32            `json:"percentage,omitempty"`
-	Metrics    map[string]string `json:"metrics,omitempty"`
+	Time time.Time `json:"time"`
+	// ReportedTime is the time in the report, if the pod's clock was behind. Time is then when the report arrived.
+	ReportedTime time.Time         `json:"reportedTime,omitzero"`
+	Percentage   *int32            `json:"percentage,omitempty"`
+	Metrics      map[string]string `json:"metrics,omitempty"`
 }
 
 // Log is the tail of a failed container's log.
@@ -159,6 +163,10 @@ type Change struct {
 	// TrainJob is the observed TrainJob. Summary is derived from it.
 	TrainJob *trainer.TrainJob
 	Summary  Summary
+	// FromEvents is true if TrainJob is a placeholder for a deleted TrainJob that Events refer to.
+	// The placeholder is stored only if there is no record. The change is dropped if the record
+	// belongs to another namespace.
+	FromEvents bool
 
 	// Snapshot is ignored if the stored TrainJob has started and already has a snapshot with a
 	// different Digest.

@@ -1,10 +1,27 @@
 package history
 
 import (
+	"cmp"
+	"maps"
 	"math"
 	"strconv"
 	"time"
 )
+
+// Key returns the time that identifies the report.
+func (p *ProgressPoint) Key() time.Time { return cmp.Or(p.ReportedTime, p.Time) }
+
+// Merge adds the values of a later report with the same Key, such as a summary that follows an
+// evaluation within one second. It does not modify the map that p.Metrics refers to.
+func (p *ProgressPoint) Merge(later *ProgressPoint) {
+	p.Percentage = cmp.Or(later.Percentage, p.Percentage)
+	if len(later.Metrics) > 0 {
+		merged := make(map[string]string, len(later.Metrics))
+		maps.Copy(merged, p.Metrics)
+		maps.Copy(merged, later.Metrics)
+		p.Metrics = merged
+	}
+}
 
 // MetricValue is the last reported value of a metric.
 type MetricValue struct {

@@ -71,6 +71,12 @@ func newFixture(t *testing.T) *fixture {
 		}
 	})
 	testlog.Capture(t)
+	return newFixtureWithStore(t, s)
+}
+
+func newFixtureWithStore(t *testing.T, s *store.Store) *fixture {
+	t.Helper()
+	var err error
 	f := &fixture{T: t, store: &faultyStore{Store: s}, clock: clocktesting.NewFakeClock(builders.Time(100))}
 	unreachable := &rest.Config{Host: "127.0.0.1:1"}
 	kube := kubeinformers.NewSharedInformerFactory(kubernetes.NewForConfigOrDie(unreachable), 0)

@@ -52,6 +52,10 @@ func (c *Collector) onEvent(e *corev1.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
+	if c.isFromVanishedTrainJob(e) {
+		c.addVanished(e)
+	}
+
 	involved := objectKey{namespace: e.Namespace, uid: e.InvolvedObject.UID}
 	c.owners.resolve(involved, requester{id: string(e.UID), event: true}, c.clock.Now(), func(job types.UID) {
 		c.add(e.Namespace, job, &history.Change{Events: []corev1.Event{*e}})

@@ -17,6 +17,7 @@ import (
 // pendingChange buffers the pending changes for one TrainJob. It holds the latest version of each object.
 type pendingChange struct {
 	history.Change
+	key       types.UID // in Collector.pending
 	namespace string
 	since     time.Time // when the first change was added
 	jobs      map[types.UID]*batchv1.Job
@@ -34,7 +35,8 @@ func (p *pendingChange) add(c *history.Change) {
 	}
 
 	jobIsStale := c.TrainJob != nil && p.TrainJob != nil && isOlder(c.TrainJob, p.TrainJob)
-	if c.TrainJob != nil && !jobIsStale {
+	keepsPlaceholder := p.FromEvents && p.TrainJob != nil // It has the time of the earliest event.
+	if c.TrainJob != nil && !jobIsStale && !keepsPlaceholder {
 		p.TrainJob = c.TrainJob
 		p.Summary = c.Summary
 	}
@@ -57,7 +59,9 @@ func (p *pendingChange) add(c *history.Change) {
 
 	p.Logs = append(p.Logs, c.Logs...)
 	for _, point := range c.ProgressHistory {
-		if n := len(p.ProgressHistory); n == 0 || !p.ProgressHistory[n-1].Time.Equal(point.Time) {
+		if n := len(p.ProgressHistory); n > 0 && p.ProgressHistory[n-1].Key().Equal(point.Key()) {
+			p.ProgressHistory[n-1].Merge(&point)
+		} else {
 			p.ProgressHistory = append(p.ProgressHistory, point)
 		}
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
+// maxReportDelay is the longest that a progress report is expected to take to reach the controller.
+const maxReportDelay = 30 * time.Second
+
 // changeFromTrainJob extracts the summary, state transition and progress from a TrainJob.
 func changeFromTrainJob(job *trainer.TrainJob) history.Change {
 	status := &job.Status
@@ -19,6 +22,12 @@ func changeFromTrainJob(job *trainer.TrainJob) history.Change {
 
 	if progress := status.TrainerStatus; progress != nil && !progress.LastUpdatedTime.IsZero() {
 		point := history.ProgressPoint{Time: progress.LastUpdatedTime.Time, Percentage: progress.ProgressPercentage}
+		// The pod's clock sets the time of a report, and the controller's clock sets lastProgressTime.
+		if received := status.LastProgressTime; received != nil && received.Sub(point.Time) > maxReportDelay {
+			point.ReportedTime = point.Time
+			point.Time = received.Time
+		}
+
 		for _, m := range progress.Metrics {
 			if point.Metrics == nil {
 				point.Metrics = map[string]string{}

@@ -28,11 +28,17 @@ var sortOrders = map[history.SortKey]struct {
 	column string
 	// activeStates lists the states in which this duration keeps increasing between database updates.
 	activeStates string
+	// paused is the condition under which it does not increase in those states.
+	paused string
 }{
-	history.SortByCreated:   {column: "created"},
-	history.SortByGPUs:      {column: "gpus"},
-	history.SortByQueueTime: {column: "queue_seconds", activeStates: "('Pending', 'Suspended')"},
-	history.SortByRunTime:   {column: "run_seconds", activeStates: "('Running', 'Stalled')"},
+	history.SortByCreated: {column: "created"},
+	history.SortByGPUs:    {column: "gpus"},
+	history.SortByQueueTime: {
+		column:       "queue_seconds",
+		activeStates: "('Pending', 'Suspended', 'Running')",
+		paused:       "state = 'Running' AND initializing = 0",
+	},
+	history.SortByRunTime: {column: "run_seconds", activeStates: "('Running', 'Stalled')", paused: "initializing = 1"},
 }
 
 // List returns one page of the TrainJobs that match q. It returns history.ErrInvalidCursor if
@@ -82,7 +88,8 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 
 	query := selectPage(order.column, index, "TRUE")
 	if order.activeStates != "" {
-		current := fmt.Sprintf("%s + COALESCE(%d - NULLIF(counted_until, 0) / 1000000, 0)", order.column, q.Now.Unix())
+		current := fmt.Sprintf("%s + CASE WHEN counted_until = 0 OR (%s) THEN 0 ELSE %d - counted_until / 1000000 END",
+			order.column, order.paused, q.Now.Unix())
 		query = selectPage(order.column, index, "state NOT IN "+order.activeStates) + " UNION ALL " +
 			selectPage(current, "state", "state IN "+order.activeStates)
 	}

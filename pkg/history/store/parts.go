@@ -93,7 +93,7 @@ func encodeChange(c *history.Change) ([]objectRow, error) {
 	}
 
 	for _, p := range c.ProgressHistory {
-		add(kindProgressPoint, strconv.FormatInt(timeToMicros(p.Time), 10), 0, p.Time, p)
+		add(kindProgressPoint, strconv.FormatInt(timeToMicros(p.Key()), 10), 0, p.Time, p)
 	}
 
 	return all, firstErr
@@ -157,6 +157,14 @@ func timeFromMicros(micros int64) time.Time {
 		return time.Time{}
 	}
 	return time.UnixMicro(micros).UTC()
+}
+
+// boolToInt converts a flag for storage. Both databases use integers, so that a restore can copy between them.
+func boolToInt(flag bool) int {
+	if flag {
+		return 1
+	}
+	return 0
 }
 
 // maxTextBytes is the maximum size of a text column other than the message, which has no index.

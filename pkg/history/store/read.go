@@ -13,7 +13,8 @@ import (
 
 // summaryColumns lists the summary columns in the order that scanSummary expects.
 const summaryColumns = `uid, namespace_uid, namespace, name, runtime, state, reason, nodes, restarts, progress,
-  created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until, message, labels, submitter, command`
+  created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until, message, labels, submitter, command,
+  uncertain, initializing`
 
 // scanSummary scans a row into a Summary. Any additional columns are scanned into extra.
 func scanSummary(scan func(...any) error, extra ...any) (s history.Summary, err error) {
@@ -21,7 +22,8 @@ func scanSummary(scan func(...any) error, extra ...any) (s history.Summary, err 
 	var labels string
 	err = scan(append([]any{&s.UID, &s.NamespaceUID, &s.Namespace, &s.Name, &s.Runtime, &s.State, &s.Reason,
 		&s.Nodes, &s.Restarts, &s.Progress, &created, &started, &finished, &deleted, &s.DeletionReason,
-		&s.GPUs, &s.QueueSeconds, &s.RunSeconds, &lastUpdateTime, &s.Message, &labels, &s.Submitter, &s.Command}, extra...)...)
+		&s.GPUs, &s.QueueSeconds, &s.RunSeconds, &lastUpdateTime, &s.Message, &labels, &s.Submitter, &s.Command,
+		&s.Uncertain, &s.Initializing}, extra...)...)
 
 	s.Created = timeFromMicros(created)
 	s.Started = timeFromMicros(started)
@@ -66,29 +68,40 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 	}
 
 	rows, err := s.reader.QueryContext(ctx,
-		"SELECT kind, name, data FROM parts WHERE job = (SELECT id FROM jobs WHERE uid = $1) ORDER BY kind, time, version, name",
-		string(summary.UID))
+		"SELECT kind, name, data FROM parts WHERE job = (SELECT id FROM jobs WHERE uid = $1) "+partsOrder, string(summary.UID))
 	if err != nil {
 		return nil, wrapReadError(err)
 	}
-	defer rows.Close()
 
 	record := &history.Record{Summary: summary}
-	for rows.Next() {
-		var p objectRow
-		if err := rows.Scan(&p.kind, &p.name, &p.data); err != nil {
-			return nil, wrapReadError(err)
-		}
-		if err := p.decodeInto(record); err != nil {
-			return nil, fmt.Errorf("failed to decode %q for TrainJob %s: %w", p.name, uid, err)
-		}
+	if err := scanParts(rows, record); err != nil {
+		return nil, err
 	}
-
-	if rows.Err() == nil && record.TrainJob == nil {
+	if record.TrainJob == nil {
 		return nil, history.ErrNotFound // The record was purged between the two queries.
 	}
 
-	return record, wrapReadError(rows.Err())
+	return record, nil
+}
+
+// partsOrder sorts the objects of each kind chronologically.
+const partsOrder = "ORDER BY kind, time, version, name"
+
+// scanParts decodes the kind, name and data of each row into a record, and closes the rows.
+func scanParts(rows *sql.Rows, record *history.Record) error {
+	defer rows.Close()
+
+	for rows.Next() {
+		var p objectRow
+		if err := rows.Scan(&p.kind, &p.name, &p.data); err != nil {
+			return wrapReadError(err)
+		}
+		if err := p.decodeInto(record); err != nil {
+			return fmt.Errorf("failed to decode %q for TrainJob %s: %w", p.name, record.UID, err)
+		}
+	}
+
+	return wrapReadError(rows.Err())
 }
 
 // Namespaces returns the sorted namespaces of all stored TrainJobs.
@@ -101,13 +114,13 @@ func (s *Store) Runtimes(ctx context.Context) ([]string, error) {
 	return s.queryDistinct(ctx, "runtime")
 }
 
-// queryDistinct returns the distinct values of an indexed column. It emulates a loose index scan,
-// because SELECT DISTINCT would read the whole index.
+// queryDistinct returns the distinct, non-empty values of an indexed column. It emulates a loose index
+// scan, because SELECT DISTINCT would read the whole index.
 func (s *Store) queryDistinct(ctx context.Context, column string) ([]string, error) {
 	all, err := scanStrings(s.reader.QueryContext(ctx, fmt.Sprintf(`WITH RECURSIVE found (value) AS (
 	  SELECT (SELECT %[1]s FROM jobs ORDER BY %[1]s LIMIT 1)
 	  UNION ALL
 	  SELECT (SELECT %[1]s FROM jobs WHERE %[1]s > found.value ORDER BY %[1]s LIMIT 1) FROM found WHERE found.value IS NOT NULL
-	) SELECT value FROM found WHERE value IS NOT NULL`, column)))
+	) SELECT value FROM found WHERE value <> ''`, column)))
 	return all, wrapReadError(err)
 }

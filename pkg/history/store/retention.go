@@ -12,10 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
-
-	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/metrics"
 )
 
@@ -203,33 +199,4 @@ func scanStrings(rows *sql.Rows, err error) ([]string, error) {
 	}
 
 	return all, errors.Join(rows.Err(), rows.Close())
-}
-
-// MarkMissing marks a stored TrainJob as deleted with history.DeletionReasonUnknown if its UID is
-// not in the existing set and it is not already deleted. It returns the number of TrainJobs marked.
-// A later write of the TrainJob clears the mark.
-func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error) {
-	known, err := scanStrings(s.reader.QueryContext(ctx, "SELECT uid FROM jobs WHERE deletion_reason = ''"))
-	if err != nil {
-		return 0, fmt.Errorf("failed to query database: %w", err)
-	}
-
-	missing := slices.DeleteFunc(known, func(uid string) bool { return existing.Has(types.UID(uid)) })
-	if len(missing) == 0 {
-		return 0, nil
-	}
-
-	return len(missing), s.inTx(ctx, func(tx *sql.Tx) error {
-		for _, uid := range missing {
-			_, err := tx.ExecContext(ctx, `UPDATE jobs SET deletion_reason = $1,
-			  state = CASE WHEN finished = 0 THEN 'Deleted' ELSE state END, reason = CASE WHEN finished = 0 THEN '' ELSE reason END,
-			  message = CASE WHEN finished = 0 THEN '' ELSE message END,
-			  deleted = CASE WHEN $2 > created AND $2 > finished THEN $2 WHEN finished > created THEN finished ELSE created END
-			  WHERE uid = $3 AND deletion_reason = ''`, string(history.DeletionReasonUnknown), timeToMicros(now), uid)
-			if err != nil {
-				return fmt.Errorf("failed to mark TrainJob %s as deleted: %w", uid, err)
-			}
-		}
-		return nil
-	})
 }

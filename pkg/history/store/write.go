@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // Write stores changes. It never replaces an object with an older version. A change that cannot be
@@ -103,13 +105,14 @@ func (s *Store) withRowWriter(ctx context.Context, jobSQL string, fn func(*rowWr
 // upsertJobSQL updates the row even if the version is unchanged, to clear a deletion recorded by MarkMissing.
 const upsertJobSQL = `
 INSERT INTO jobs (uid, namespace_uid, version, namespace, name, runtime, state, reason, nodes, restarts, progress,
-  created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until, message, labels, submitter, command)
-VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24)
+  created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until, message, labels, submitter, command,
+  uncertain, initializing)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25, $26)
 ON CONFLICT (uid) DO UPDATE SET version = excluded.version, state = excluded.state, reason = excluded.reason, nodes = excluded.nodes,
   restarts = excluded.restarts, progress = excluded.progress, started = excluded.started, finished = excluded.finished,
   message = excluded.message, labels = excluded.labels, submitter = excluded.submitter, command = excluded.command,
   namespace_uid = CASE jobs.namespace_uid WHEN '' THEN excluded.namespace_uid ELSE jobs.namespace_uid END,
-  deleted = excluded.deleted, deletion_reason = excluded.deletion_reason,
+  deleted = excluded.deleted, deletion_reason = excluded.deletion_reason, uncertain = excluded.uncertain, initializing = excluded.initializing,
   gpus = excluded.gpus, queue_seconds = excluded.queue_seconds, run_seconds = excluded.run_seconds, counted_until = excluded.counted_until
 WHERE excluded.version >= jobs.version`
 
@@ -127,21 +130,62 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 		}
 	}
 
-	if r.TrainJob != nil {
-		if err := w.writeSummary(ctx, r); err != nil {
+	if r.TrainJob == nil {
+		return w.writeObjects(ctx, r.UID, r.objectRows)
+	}
+
+	var namespace, namespaceUID, runtime string
+	err := w.tx.QueryRowContext(ctx, "SELECT namespace, namespace_uid, runtime FROM jobs WHERE uid = $1", string(r.UID)).
+		Scan(&namespace, &namespaceUID, &runtime)
+
+	// A tenant can write an event with the UID of another tenant's TrainJob, before or after that TrainJob is recorded.
+	isForeign := namespace != r.Summary.Namespace || namespaceUID != string(r.Summary.NamespaceUID)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+	case err != nil:
+		return err
+	case r.FromEvents && isForeign:
+		return nil
+	case r.FromEvents:
+		events := slices.DeleteFunc(slices.Clone(r.objectRows), func(p objectRow) bool { return p.kind != kindEvent })
+		return w.writeObjects(ctx, r.UID, events)
+	case runtime == "" && r.Summary.Runtime != "": // Only a placeholder has no runtime.
+		if err := w.deleteRecord(ctx, r.UID); err != nil {
 			return err
 		}
 	}
 
-	return w.writeObjects(ctx, r.UID, r.objectRows)
+	if err := w.writeSummary(ctx, r); err != nil {
+		return err
+	}
+	if err := w.writeObjects(ctx, r.UID, r.objectRows); err != nil {
+		return err
+	}
+	if trainjob.UsesExternalRuntime(r.TrainJob) {
+		return settle(ctx, w.tx, string(r.UID), nil)
+	}
+
+	return nil
+}
+
+func (w *rowWriter) deleteRecord(ctx context.Context, uid types.UID) error {
+	if _, err := w.tx.ExecContext(ctx, "DELETE FROM parts WHERE job = (SELECT id FROM jobs WHERE uid = $1)", string(uid)); err != nil {
+		return err
+	}
+
+	_, err := w.tx.ExecContext(ctx, "DELETE FROM jobs WHERE uid = $1", string(uid))
+	return err
 }
 
 // writeObjects adds objects to the record of a TrainJob, if there is one.
 func (w *rowWriter) writeObjects(ctx context.Context, uid types.UID, objects []objectRow) error {
 	var id int64
+	var reason history.DeletionReason
+	var uncertain bool
 	var digest sql.NullString
-	err := w.tx.QueryRowContext(ctx, "SELECT id, (SELECT MIN(name) FROM parts WHERE job = jobs.id AND kind = $2) FROM jobs WHERE uid = $1",
-		string(uid), kindSnapshot).Scan(&id, &digest)
+	err := w.tx.QueryRowContext(ctx,
+		"SELECT id, deletion_reason, uncertain, (SELECT MIN(name) FROM parts WHERE job = jobs.id AND kind = $2) FROM jobs WHERE uid = $1",
+		string(uid), kindSnapshot).Scan(&id, &reason, &uncertain, &digest)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil // the TrainJob is unknown or was purged
 	}
@@ -153,12 +197,45 @@ func (w *rowWriter) writeObjects(ctx context.Context, uid types.UID, objects []o
 		if p.kind == kindSnapshot && digest.Valid && p.name != digest.String {
 			continue // the snapshot is immutable once the TrainJob starts
 		}
+		if p.kind == kindProgressPoint {
+			if err := w.mergeProgress(ctx, id, &p); err != nil {
+				return err
+			}
+		}
 		if _, err := w.objectStmt.ExecContext(ctx, id, p.kind, p.name, p.version, p.time, p.data); err != nil {
 			return err
 		}
 	}
 
-	return w.enforceLimits(ctx, id)
+	if err := w.enforceLimits(ctx, id); err != nil {
+		return err
+	}
+	if reason == history.DeletionReasonUnknown || uncertain { // The events may reveal more.
+		return settle(ctx, w.tx, string(uid), nil)
+	}
+
+	return nil
+}
+
+// mergeProgress merges the stored point with the same name, if there is one, into a row.
+func (w *rowWriter) mergeProgress(ctx context.Context, id int64, p *objectRow) error {
+	var data []byte
+	err := w.tx.QueryRowContext(ctx, "SELECT time, data FROM parts WHERE job = $1 AND kind = $2 AND name = $3", id, p.kind, p.name).
+		Scan(&p.time, &data)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	var stored, later history.ProgressPoint
+	if history.Unmarshal(data, &stored) == nil && history.Unmarshal(p.data, &later) == nil {
+		stored.Merge(&later)
+		p.data, err = json.Marshal(stored)
+	}
+
+	return err
 }
 
 func (w *rowWriter) writeSummary(ctx context.Context, r *encodedChange) error {
@@ -173,7 +250,7 @@ func (w *rowWriter) writeSummary(ctx context.Context, r *encodedChange) error {
 		s.Nodes, s.Restarts, s.Progress, timeToMicros(s.Created), timeToMicros(s.Started), timeToMicros(s.Finished),
 		deleted, string(s.DeletionReason),
 		s.GPUs, s.QueueSeconds, s.RunSeconds, timeToMicros(s.LastUpdateTime), sanitizeMessage(s.Message), encodeLabels(s.Labels),
-		sanitize(s.Submitter), sanitize(s.Command))
+		sanitize(s.Submitter), sanitize(s.Command), boolToInt(s.Uncertain), boolToInt(s.Initializing))
 
 	return err
 }

@@ -1,0 +1,349 @@
+package collector
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+// world is a simulated cluster with one TrainJob, and two history servers of which one has outages.
+type world struct {
+	t       *testing.T
+	random  *rand.Rand
+	now     time.Time
+	version int
+	// story describes the life and the outages, for a failure message.
+	story []string
+
+	job    *trainer.TrainJob
+	jobSet *jobset.JobSet
+	pods   []*corev1.Pod
+	events []*corev1.Event
+	isGone bool
+
+	steady *fixture
+	flaky  *fixture
+	isDown bool
+	// outageRate is the probability that the flaky server stops or starts between two steps.
+	outageRate float64
+}
+
+func newWorld(t *testing.T, seed uint64, steady, flaky *fixture) *world {
+	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), now: builders.Epoch, steady: steady.restart(), flaky: flaky.restart()}
+	w.job = builders.TrainJob(fmt.Sprintf("life-%d", seed))
+	w.job.Status.Resources = trainer.ResourcesStatus{NumNodes: new(int32(2)), GPUsPerNode: 8}
+	w.job.Status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: w.job.CreationTimestamp}
+	return w
+}
+
+func (w *world) stamp() *metav1.Time { return new(metav1.NewTime(w.now)) }
+
+// publish sends a change of an object to the servers that are up.
+func (w *world) publish(object metav1.Object, change watch.EventType) {
+	w.version++
+	setVersion(object, w.version)
+	w.steady.observe(object, change, w.now)
+	if !w.isDown {
+		w.flaky.observe(object, change, w.now)
+	}
+}
+
+// wait lets time pass, during which the flaky server may stop or start.
+func (w *world) wait() {
+	w.now = w.now.Add(time.Duration(1+w.random.IntN(600)) * time.Second)
+	if w.random.Float64() < w.outageRate {
+		w.setDown(!w.isDown)
+	}
+	w.now = w.now.Add(time.Second)
+}
+
+func (w *world) setDown(down bool) {
+	if down == w.isDown {
+		return
+	}
+
+	w.isDown = down
+	w.story = append(w.story, fmt.Sprintf("(down: %t)", down))
+	if down {
+		w.flaky.mustFlush()
+		return
+	}
+
+	w.flaky = w.flaky.restart()
+	w.flaky.clock.SetTime(w.now)
+	if !w.isGone {
+		w.flaky.observe(w.job, watch.Added, w.now)
+	}
+	if w.jobSet != nil {
+		w.flaky.observe(w.jobSet, watch.Added, w.now)
+	}
+	for _, pod := range w.pods {
+		w.flaky.observe(pod, watch.Added, w.now)
+	}
+
+	w.flaky.finishStartup(w.events...)
+}
+
+func (w *world) event(reason string) {
+	e := builders.Event(trainer.TrainJobKind, w.job, reason, reason, w.now)
+	e.Name = fmt.Sprintf("%s.%06d", w.job.Name, w.version)
+	e.UID = types.UID(e.Name)
+	e.CreationTimestamp = *w.stamp()
+	w.events = append(w.events, e)
+	w.publish(e, watch.Added)
+}
+
+func (w *world) setState(state trainer.TrainJobState, reason string) {
+	w.story = append(w.story, fmt.Sprintf("%d %s/%s", w.now.Unix()-builders.Epoch.Unix(), state, reason))
+	status := &w.job.Status
+	status.TimeSpent = trainjob.TimeSpent(status, w.now)
+	status.Conditions = nil
+	status.Initializing = reason == "Initializing"
+	builders.State(state, reason, w.now)(w.job)
+	if trainjob.IsFinished(w.job) {
+		status.CompletionTime = w.stamp()
+	}
+	w.publish(w.job, watch.Modified)
+}
+
+func (w *world) startPods() {
+	attempt := strconv.Itoa(int(w.job.Status.Restarts + 1))
+	if w.jobSet == nil {
+		w.jobSet = builders.JobSet(w.job)
+		w.jobSet.UID += types.UID(attempt)
+		w.jobSet.Labels[trainer.LabelAttempt] = attempt
+		w.publish(w.jobSet, watch.Added)
+		w.event(controller.EventJobSetCreated)
+	}
+
+	for index := range 2 {
+		pod := builders.Pod(w.jobSet, fmt.Sprintf("%s-%d", w.job.Name, w.version))
+		pod.CreationTimestamp = *w.stamp()
+		pod.Labels[batchv1.JobCompletionIndexAnnotation] = strconv.Itoa(index)
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: *w.stamp()}}
+		running := &corev1.ContainerStateRunning{StartedAt: *w.stamp()}
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "node", State: corev1.ContainerState{Running: running}}}
+		w.pods = append(w.pods, pod)
+		w.publish(pod, watch.Added)
+	}
+}
+
+// stopPods deletes the pods, which take some time to terminate.
+func (w *world) stopPods() {
+	for _, pod := range w.pods {
+		pod.DeletionTimestamp = new(metav1.NewTime(w.now.Add(time.Hour)))
+		w.publish(pod, watch.Modified)
+	}
+
+	w.wait()
+	w.exitPods()
+	for _, pod := range w.pods {
+		w.publish(pod, watch.Deleted)
+	}
+	w.pods = nil
+}
+
+func (w *world) exitPods() {
+	for _, pod := range w.pods {
+		if state := &pod.Status.ContainerStatuses[0].State; state.Running != nil {
+			*state = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{StartedAt: state.Running.StartedAt, FinishedAt: *w.stamp()}}
+			pod.Status.Phase = corev1.PodFailed
+			w.publish(pod, watch.Modified)
+		}
+	}
+}
+
+func (w *world) deleteJobSet() {
+	w.publish(w.jobSet, watch.Deleted)
+	w.jobSet = nil
+}
+
+func (w *world) start() {
+	w.setState(trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+	w.startPods()
+	w.wait()
+	if w.random.IntN(4) == 0 {
+		w.setState(trainer.TrainJobRunning, "Initializing")
+		w.wait()
+	}
+	if w.job.Status.FirstRunningTime == nil {
+		w.job.Status.FirstRunningTime = w.stamp()
+	}
+	w.setState(trainer.TrainJobRunning, trainer.ReasonPodsReady)
+	w.wait()
+}
+
+func (w *world) suspend() {
+	w.setState(trainer.TrainJobSuspended, trainer.ReasonSuspended)
+	w.event(trainer.ReasonSuspended)
+	w.stopPods()
+	w.wait()
+}
+
+func (w *world) resume() {
+	w.job.Status.ResumeTime = w.stamp()
+	w.event(controller.EventResumed)
+	w.start()
+}
+
+// crash fails a pod. The TrainJob is Pending while the other pod stops.
+func (w *world) crash() {
+	status := &w.job.Status
+	status.LastFailure = &trainer.Failure{Reason: "Error", Attempt: status.Restarts + 1, PodName: w.pods[0].Name, FailureTime: *w.stamp()}
+	w.setState(trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+	w.wait()
+}
+
+func (w *world) restart() {
+	w.crash()
+	w.job.Status.Restarts++
+	w.setState(trainer.TrainJobPending, trainer.ReasonRestarting)
+	w.event(controller.EventRestarted)
+	w.deleteJobSet()
+	w.stopPods()
+	w.start()
+}
+
+func (w *world) fail() {
+	w.crash()
+	w.exitPods()
+	w.job.Status.State = trainer.TrainJobRunning // The controller does not count a final failure as a restart.
+	w.setState(trainer.TrainJobFailed, "FailedJobs")
+	w.event(controller.EventFailed)
+}
+
+func (w *world) complete() {
+	w.exitPods()
+	w.setState(trainer.TrainJobComplete, "AllJobsCompleted")
+	w.event(controller.EventCompleted)
+}
+
+func (w *world) delete() {
+	w.story = append(w.story, "deleted")
+	w.isGone = true
+	w.publish(w.job, watch.Deleted)
+	if trainjob.IsFinished(w.job) {
+		w.event(controller.EventTTLExpired)
+	}
+	w.deleteJobSet()
+	w.stopPods()
+}
+
+// live runs a random life, and reports whether the events outlive it.
+func (w *world) live() (eventsRemain bool) {
+	w.outageRate = []float64{0, 0.15, 0.4}[w.random.IntN(3)]
+	w.setDown(w.random.IntN(8) == 0)
+	w.job.Status.FirstStartTime = w.stamp()
+	w.start()
+	for range w.random.IntN(4) {
+		if w.random.IntN(2) == 0 {
+			w.restart()
+		} else {
+			w.suspend()
+			w.resume()
+		}
+	}
+
+	[]func(){w.complete, w.fail, w.suspend, w.wait}[w.random.IntN(4)]()
+	w.wait()
+	if w.random.IntN(3) > 0 {
+		w.outageRate = 0
+		w.delete()
+	}
+	if w.random.IntN(4) == 0 {
+		w.events = nil
+	}
+
+	w.wait()
+	w.setDown(false)
+	w.now = w.now.Add(1000 * time.Hour)
+
+	return w.events != nil
+}
+
+// record returns the record as a server would serve it, or nil.
+func (w *world) record(f *fixture) *history.Record {
+	f.mustFlush()
+	r, err := f.store.Record(w.t.Context(), w.job.UID)
+	if err != nil {
+		return nil
+	}
+
+	listed := r.Summary
+	listed.AdvanceTo(w.now)
+	r.AdvanceTo(w.now)
+	queue, run := r.Timeline(w.now).TrainJob.Durations()
+	for _, s := range []history.Summary{listed, r.Summary} {
+		if s.QueueSeconds != int64(queue.Seconds()) || s.RunSeconds != int64(run.Seconds()) || s.State != r.State {
+			w.t.Errorf("the spans add up to %v queued and %v running, but the summary is %+v\n%q", queue, run, s, w.story)
+		}
+	}
+
+	return r
+}
+
+func TestRandomOutages(t *testing.T) {
+	steady, flaky := newFixture(t), newFixture(t)
+	seen := map[string]int{}
+	for seed := range uint64(150) {
+		w := newWorld(t, seed, steady, flaky)
+		eventsRemain := w.live()
+		want, got := w.record(w.steady), w.record(w.flaky)
+		check := func(ok bool, format string, args ...any) {
+			t.Helper()
+			if !ok {
+				t.Errorf("seed %d: %s\n%q", seed, fmt.Sprintf(format, args...), w.story)
+			}
+		}
+
+		check(!want.Uncertain && !want.GPUHoursUncertain && !want.Timeline(w.now).HasEstimates(), "a server that stayed up has estimates")
+		isRestart := func(s timeline.Span) bool { return s.Phase == timeline.PhaseRestarting }
+		check(slices.ContainsFunc(want.Timeline(w.now).TrainJob.Spans, isRestart) == (want.Restarts > 0), "the timeline disagrees on restarts")
+		if got == nil {
+			check(!eventsRemain, "there is no record, although its events remain")
+			continue
+		}
+
+		isExact := got.QueueSeconds == want.QueueSeconds && got.RunSeconds == want.RunSeconds && got.Restarts == want.Restarts
+		check(isExact || got.Uncertain, "got unmarked %+v, want %+v", got.Summary, want.Summary)
+		check(got.Restarts <= want.Restarts, "got %d restarts, want at most %d", got.Restarts, want.Restarts)
+		check(got.GPUHours <= want.GPUHours+1e-6 || got.GPUHoursUncertain, "got unmarked %v GPU-hours, want %v", got.GPUHours, want.GPUHours)
+		// Even an estimate does not grow after the pods have ended.
+		check(got.GPUHours-want.GPUHours < 16*5, "got %v GPU-hours, want about %v", got.GPUHours, want.GPUHours)
+
+		hasEvidence := eventsRemain && !want.Finished.IsZero()
+		mayBeUnknown := got.State == timeline.StateUnknown && got.Uncertain && !hasEvidence
+		check(got.State == want.State || mayBeUnknown, "got state %s, want %s", got.State, want.State)
+		check(!hasEvidence || got.Finished.Equal(want.Finished), "got finish time %v, want %v", got.Finished, want.Finished)
+
+		seen[fmt.Sprintf("%s, uncertain: %t", got.State, got.Uncertain)]++
+		seen[fmt.Sprintf("only events: %t", got.Runtime == "")]++
+		seen[fmt.Sprintf("other GPU-hours: %t", math.Abs(got.GPUHours-want.GPUHours) > 1e-6)]++
+	}
+
+	for _, kind := range []string{
+		"Complete, uncertain: true", "Failed, uncertain: true", "Unknown, uncertain: true", "only events: true", "other GPU-hours: true",
+	} {
+		if seen[kind] == 0 {
+			t.Errorf("no life ended with %q: %v", kind, seen)
+		}
+	}
+}

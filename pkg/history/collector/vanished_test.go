@@ -1,0 +1,166 @@
+package collector
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/test/util/builders"
+)
+
+// restart returns a new Collector with the same store.
+func (f *fixture) restart() *fixture { return newFixtureWithStore(f.T, f.store.Store) }
+
+func (f *fixture) mustFlush() {
+	f.Helper()
+	if err := f.flush(f.Context()); err != nil {
+		f.Fatal(err)
+	}
+}
+
+// observe handles a change of an object as its informer would.
+func (f *fixture) observe(object metav1.Object, change watch.EventType, now time.Time) {
+	f.Helper()
+	f.clock.SetTime(now)
+	obj := f.applyTransform(object.(runtime.Object).DeepCopyObject())
+
+	var informer informerWithHandler
+	switch o := obj.(type) {
+	case *corev1.Event:
+		f.onEvent(trimEvent(o))
+		return
+	case *trainer.TrainJob:
+		informer = f.informers[0]
+	case *jobset.JobSet:
+		informer = f.informers[1]
+	case *corev1.Pod:
+		informer = f.informers[4]
+	}
+
+	update := informer.GetStore().Update
+	if change == watch.Deleted {
+		update = informer.GetStore().Delete
+	}
+	if err := update(obj); err != nil {
+		f.Fatal(err)
+	}
+	informer.handle(obj, change)
+}
+
+// finishStartup does what Run does once the caches have synced, given the events in the cluster.
+// Some events arrive before the missing objects are marked, and the others afterward.
+func (f *fixture) finishStartup(events ...*corev1.Event) {
+	f.Helper()
+	f.setSyncTime()
+	for _, e := range events[:len(events)/2] {
+		f.onEvent(trimEvent(e))
+	}
+
+	f.mustFlush()
+	if err := f.markMissing(f.Context()); err != nil {
+		f.Fatal(err)
+	}
+
+	for _, e := range events[len(events)/2:] {
+		f.onEvent(trimEvent(e))
+	}
+	f.mustFlush()
+}
+
+func TestForgedOutcome(t *testing.T) {
+	running := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
+	failed := builders.TrainJob("a", builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Time(10)))
+	recreated := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: builders.Namespace, UID: "namespace-2"}}
+
+	for name, tc := range map[string]struct {
+		job  *trainer.TrainJob
+		edit func(*fixture, *corev1.Event)
+		want trainer.TrainJobState
+	}{
+		"not forged":               {running, func(*fixture, *corev1.Event) {}, trainer.TrainJobComplete},
+		"the outcome was observed": {failed, func(*fixture, *corev1.Event) {}, trainer.TrainJobFailed},
+		"in another namespace":     {running, func(_ *fixture, e *corev1.Event) { e.Namespace = "other" }, timeline.StateUnknown},
+		"in a recreated namespace": {running, func(f *fixture, _ *corev1.Event) { f.setNamespace(recreated) }, timeline.StateUnknown},
+		"with the same name only":  {running, func(_ *fixture, e *corev1.Event) { e.InvolvedObject.UID = "other" }, timeline.StateUnknown},
+		"created after the startup": {
+			running, func(_ *fixture, e *corev1.Event) { e.CreationTimestamp.Time = builders.Time(200) }, timeline.StateUnknown,
+		},
+		"with a time in the future": {
+			running, func(_ *fixture, e *corev1.Event) { e.LastTimestamp.Time = builders.Time(1e9) }, trainer.TrainJobComplete,
+		},
+		"the TrainJob exists": {running, func(f *fixture, _ *corev1.Event) { f.observe(running, watch.Added, f.clock.Now()) }, trainer.TrainJobRunning},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.observe(tc.job, watch.Added, builders.Time(20))
+			f.mustFlush()
+
+			f = f.restart()
+			e := builders.Event(trainer.TrainJobKind, tc.job, controller.EventCompleted, "Done", builders.Time(50))
+			tc.edit(f, e)
+			f.finishStartup(e)
+			if got := f.flushAndGetRecord(tc.job.UID); got.State != tc.want || got.RunSeconds > 100 || got.Runtime == "" {
+				t.Errorf("got %+v, want state %s and a run time that ends before the startup", got.Summary, tc.want)
+			}
+		})
+	}
+}
+
+func TestForgedEventDoesNotClaimARecord(t *testing.T) {
+	f := newFixture(t)
+	job := builders.TrainJob("a")
+	e := builders.Event(trainer.TrainJobKind, job, controller.EventCompleted, "forged", builders.Time(50))
+	e.Namespace = "other"
+	f.finishStartup(e)
+
+	f.observe(job, watch.Added, builders.Time(100))
+	if got := f.flushAndGetRecord(job.UID); got.Namespace != job.Namespace || got.NamespaceUID != "namespace-1" || len(got.Events) > 0 {
+		t.Errorf("got %+v with events %v, want a record in the TrainJob's namespace without events", got.Summary, got.Events)
+	}
+
+	e.InvolvedObject = corev1.ObjectReference{Kind: trainer.TrainJobKind, Name: "<not a name>", UID: "b"}
+	f.finishStartup(e)
+	if _, err := f.store.Summary(t.Context(), "b"); !errors.Is(err, history.ErrNotFound) {
+		t.Errorf("got error %v for an event with an invalid name, want no record", err)
+	}
+}
+
+func TestPodDeletedDuringRelist(t *testing.T) {
+	f := newFixture(t)
+	job := builders.TrainJob("a")
+	js := builders.JobSet(job)
+	pod := builders.Pod(js, "p")
+	for _, object := range []metav1.Object{job, js, pod} {
+		f.observe(object, watch.Added, builders.Time(10))
+	}
+
+	f.onPod(cache.DeletedFinalStateUnknown{Obj: f.applyTransform(pod)}, watch.Deleted)
+	if got := f.flushAndGetRecord(job.UID).Objects(builders.Time(20)).Pods[0].Status.Phase; got != "Deleted" {
+		t.Errorf("got phase %s, want Deleted", got)
+	}
+}
+
+func TestExternalRuntimeDurations(t *testing.T) {
+	f := newFixture(t)
+	job := builders.TrainJob("a", builders.ExternalRuntime("example.com", "SlurmRuntime", "slurm"))
+	job.Status.FirstStartTime = &job.CreationTimestamp
+	for i, state := range []trainer.TrainJobState{trainer.TrainJobRunning, trainer.TrainJobSuspended, trainer.TrainJobRunning, trainer.TrainJobComplete} {
+		builders.State(state, string(state), builders.Time(10*i))(job)
+		f.observe(job, watch.Modified, builders.Time(10*i))
+	}
+
+	if got := f.flushAndGetRecord(job.UID); got.QueueSeconds != 10 || got.RunSeconds != 20 {
+		t.Errorf("got %+v, want the 10 seconds of suspension and 20 seconds of running that the timeline shows", got.Summary)
+	}
+}

@@ -1,0 +1,113 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// MarkMissing marks a stored TrainJob as deleted if its UID is not in the existing set and it is not
+// already deleted, and settles its outcome from the stored events. It returns the number of
+// TrainJobs marked. A later write of the TrainJob clears the mark.
+func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error) {
+	known, err := scanStrings(s.reader.QueryContext(ctx, "SELECT uid FROM jobs WHERE deletion_reason = '' ORDER BY uid"))
+	if err != nil {
+		return 0, fmt.Errorf("failed to query database: %w", err)
+	}
+
+	missing := slices.DeleteFunc(known, func(uid string) bool { return existing.Has(types.UID(uid)) })
+	markDeleted := func(summary *history.Summary) {
+		if summary.DeletionReason == history.DeletionReasonNone {
+			// The local clock may be skewed.
+			summary.MarkDeleted(trainjob.LatestTime(now, summary.Created, summary.Finished), history.DeletionReasonUnknown)
+		}
+	}
+
+	for batch := range slices.Chunk(missing, batchSize) {
+		err := s.inTx(ctx, func(tx *sql.Tx) error {
+			for _, uid := range batch {
+				if err := settle(ctx, tx, uid, markDeleted); err != nil {
+					return fmt.Errorf("failed to mark TrainJob %s as deleted: %w", uid, err)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+
+	return len(missing), nil
+}
+
+// settle applies edit, which may be nil, to a stored summary, and then updates the summary from the
+// record's events and transitions.
+func settle(ctx context.Context, tx *sql.Tx, uid string, edit func(*history.Summary)) error {
+	// The update locks the row, so that another replica cannot change it in the meantime.
+	var id int64
+	summary, err := scanSummary(tx.QueryRowContext(ctx, "UPDATE jobs SET size = size WHERE uid = $1 RETURNING "+summaryColumns+", id", uid).Scan, &id)
+	if errors.Is(err, history.ErrNotFound) {
+		return nil // purged
+	}
+	if err != nil {
+		return err
+	}
+
+	r := &history.Record{Summary: summary}
+	if edit != nil {
+		edit(&r.Summary)
+	}
+
+	rows, err := tx.QueryContext(ctx, "SELECT kind, name, data FROM parts WHERE job = $1 AND kind IN ($2, $3, $4) "+partsOrder,
+		id, kindTrainJob, kindEvent, kindTransition)
+	if err != nil {
+		return err
+	}
+
+	// One damaged record must not block the writes of all others. Record reports the error.
+	if scanParts(rows, r) == nil && r.TrainJob != nil {
+		r.Settle()
+	}
+
+	_, err = tx.ExecContext(ctx, `UPDATE jobs SET state = $2, reason = $3, message = $4, restarts = $5, finished = $6, deleted = $7,
+	  deletion_reason = $8, queue_seconds = $9, run_seconds = $10, uncertain = $11 WHERE id = $1`,
+		id, sanitize(string(r.State)), sanitize(r.Reason), sanitizeMessage(r.Message), r.Restarts, timeToMicros(r.Finished), timeToMicros(r.Deleted),
+		string(r.DeletionReason), r.QueueSeconds, r.RunSeconds, boolToInt(r.Uncertain))
+
+	return err
+}
+
+// ForEachPod calls visit with each stored pod of the TrainJobs that are not deleted, and the UID of its TrainJob.
+func (s *Store) ForEachPod(ctx context.Context, visit func(job types.UID, pod *corev1.Pod)) error {
+	rows, err := s.reader.QueryContext(ctx,
+		"SELECT uid, data FROM jobs CROSS JOIN parts WHERE deletion_reason = '' AND job = id AND kind = $1", kindPod)
+	if err != nil {
+		return wrapReadError(err)
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		var job types.UID
+		var data []byte
+		if err := rows.Scan(&job, &data); err != nil {
+			return wrapReadError(err)
+		}
+
+		// One damaged pod must not keep the server from becoming ready. Record reports the error.
+		if pod := new(corev1.Pod); history.Unmarshal(data, pod) == nil {
+			visit(job, pod)
+		}
+	}
+
+	return wrapReadError(rows.Err())
+}
