@@ -9,6 +9,15 @@ import (
 // MaskedValue is the placeholder that replaces secret values.
 const MaskedValue = "(masked)"
 
+// dataKeyQualifiers are the words before "key" in the names that dataKeyRegexp matches.
+var dataKeyQualifiers = []string{
+	"answer", "audio", "batch", "caption", "chosen", "class", "column", "completion", "content", "context", "conversation",
+	"dataset", "dict", "eval", "feature", "field", "group", "id", "ignore", "image", "index", "input", "instruction", "json",
+	"jsonl", "label", "loss", "mask", "message", "metadata", "metric", "monitor", "obs", "output", "partition", "prompt",
+	"query", "question", "rejected", "response", "reward", "score", "sort", "source", "split", "src", "state", "target", "task",
+	"text", "tgt", "train", "video",
+}
+
 var (
 	// secretNameRegexp matches the names of settings that typically hold secrets. It does not match
 	// common training settings such as TOKENIZERS_PARALLELISM and MAX_TOKENS.
@@ -23,6 +32,12 @@ var (
 	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd)|PASS$|-pass$|^pass$`)
 	// tokenizerNameRegexp matches the names of a tokenizer's special tokens.
 	tokenizerNameRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(bos|eos|pad|unk|sep|cls|mask)[_-]token`)
+	// dataKeyRegexp matches the end of the name of a setting that selects a field of a dataset or a
+	// dictionary, such as --input_key. Any other kind of key is assumed to be a credential.
+	dataKeyRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(` + strings.Join(dataKeyQualifiers, "|") + `)s?[_.-]keys?$` +
+		`|^-*key[_.-](column|col|field|name|prefix)s?$`)
+	// fieldNamesRegexp matches a value that starts with a list of short words, unlike a random credential.
+	fieldNamesRegexp = regexp.MustCompile(`^[A-Za-z]{1,20}\d{0,2}([_./,-]+([A-Za-z]{1,20}\d{0,2}|\d{1,3}))*,?([\s;&|)}\]"'\\]|$)`)
 	// literalRegexp matches a number with an optional unit, or a constant, at the start of a value.
 	literalRegexp = regexp.MustCompile(`^([-+]?(\d{1,12}(\.\d*)?|\.\d+)([eE][-+]?\d+)?(%|[mnuµ]?s|[kKMB])?(/\w{1,6})?` +
 		`|(?i:-?inf|nan|true|false|none|null))([\s,;&|)}\]"'\\]|$)`)
@@ -117,6 +132,12 @@ func IsSecret(name, value string) bool {
 	if value == "" || !secretNameRegexp.MatchString(name) || tokenizerNameRegexp.MatchString(name) {
 		return false
 	}
+
+	// The rest of the name can still make it a secret, as in SECRET_INPUT_KEY.
+	if match := dataKeyRegexp.FindStringIndex(name); match != nil && fieldNamesRegexp.MatchString(value) {
+		return secretNameRegexp.MatchString(name[:match[0]])
+	}
+
 	return !literalRegexp.MatchString(value) || passwordNameRegexp.MatchString(name)
 }
 

@@ -25,6 +25,7 @@ func TestMaskSecrets(t *testing.T) {
 		"train(**{'lr': 0.01, 'env': {'WANDB_API_KEY': '§'}, 'max_tokens': 512})",
 		`login(token="§", add_to_git_credential=True)`,
 		`wandb.login(key='§')`,
+		"run --wandb_key § --hf_key=§ --key § --api_key_name § --secret_input_key § OPENAI_KEY=§",
 		`token = "§"` + "\n" + `password= b'§'`,
 		`def train(hf_token: str = "§", lr: float = 0.1):`,
 		`os.environ["HF_TOKEN"] = "§"`,
@@ -83,6 +84,7 @@ func TestMaskSecretsKeepsOtherText(t *testing.T) {
 		"docker://registry:5000/train@sha256:0a1b http://[::1]:80/a@b",
 		"author=me monkey=1 keyboard=us compass=n",
 		"key: nvidia.com/gpu",
+		`train.py --input_key question --label-key=answer_1 --json-keys text,title --key_column id data.prompt_key='messages' --metric_key eval/loss`,
 		`failed to fetch anonymous token: unexpected status; secret "hf-token" not found`,
 	} {
 		expectMasked(t, text, text)
@@ -122,4 +124,8 @@ func TestMaskSecretsKnowsEverySecretName(t *testing.T) {
 			t.Errorf("MaskSecrets and IsSecret disagree about %s: add it to secretNameHints", name)
 		}
 	}
+}
+
+func TestDataKeyWithRandomValue(t *testing.T) {
+	expectMasked(t, "--input_key 3f9a0c71d2e84b56a7c1 --wandb_key word", "--input_key (masked) --wandb_key (masked)")
 }
