@@ -145,9 +145,20 @@ const (
 	maxScaleDownDelay = 10 * time.Minute
 )
 
+// scalingTimes returns when the number of pods was changed.
+func (r *Record) scalingTimes() []time.Time {
+	var times []time.Time
+	for _, e := range timeline.Occurrences(r.TrainJob, r.Events) {
+		if e.Reason == timeline.EventScaled {
+			times = append(times, e.Time)
+		}
+	}
+	return times
+}
+
 // stoppedBeforePodExit reports whether the TrainJob was suspended, scaled down, or deleted while
 // still active, before the given pod terminated. The pod must have a deletion timestamp.
-func (r *Record) stoppedBeforePodExit(pod *corev1.Pod) bool {
+func (r *Record) stoppedBeforePodExit(pod *corev1.Pod, scalings []time.Time) bool {
 	var exited time.Time
 	for _, s := range pod.Status.ContainerStatuses {
 		if t := s.State.Terminated; t != nil && t.FinishedAt.After(exited) {
@@ -173,13 +184,11 @@ func (r *Record) stoppedBeforePodExit(pod *corev1.Pod) bool {
 
 	// An elastic TrainJob also replaces a pod that has crashed, but does not delete it.
 	removedEarly := r.Finished.IsZero() || !exited.After(r.Finished.Add(maxStopDelay))
-	if r.TrainJob.Status.Elastic != nil && removedEarly {
-		for _, e := range timeline.Occurrences(r.TrainJob, r.Events) {
-			deletionFollowed := pod.DeletionTimestamp.Sub(e.Time) <= maxScaleDownDelay
-			if e.Reason == timeline.EventScaled && whileRunning(e.Time) && deletionFollowed {
-				return true
-			}
-		}
+	removedPod := func(scaled time.Time) bool {
+		return whileRunning(scaled) && pod.DeletionTimestamp.Sub(scaled) <= maxScaleDownDelay
+	}
+	if removedEarly && slices.ContainsFunc(scalings, removedPod) {
+		return true
 	}
 
 	return slices.ContainsFunc(r.Transitions, func(t Transition) bool {

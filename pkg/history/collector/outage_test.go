@@ -301,7 +301,8 @@ func (w *world) record(f *fixture) *history.Record {
 }
 
 func TestRandomOutages(t *testing.T) {
-	steady, flaky := newFixture(t), newFixture(t)
+	steady := newFixture(t)
+	flaky := newFixture(t)
 	seen := map[string]int{}
 	for seed := range uint64(150) {
 		w := newWorld(t, seed, steady, flaky)

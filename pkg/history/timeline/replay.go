@@ -13,7 +13,6 @@ import (
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
-	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 // Reasons of the controller's events that the history interprets.
@@ -87,6 +86,7 @@ func Replay(observed *trainer.TrainJob, events []corev1.Event, gone time.Time) (
 	job := observed.DeepCopy()
 	status := &job.Status
 	lastObserved := LastActivity(observed)
+	unschedulable := unschedulableTimes(events)
 	var transitions []Transition
 
 	for _, e := range Occurrences(job, events) {
@@ -97,20 +97,22 @@ func Replay(observed *trainer.TrainJob, events []corev1.Event, gone time.Time) (
 			continue
 		}
 
+		at := metav1.NewTime(maxTime(minTime(e.Time, gone), lastObserved).Truncate(time.Second))
 		if status.TimeSpent == nil {
 			status.TimeSpent = timeSpent(job, lastObserved)
 			status.State = inspect.GetState(job)
 		}
 		if effect.followsTraining && status.State != trainer.TrainJobSuspended {
-			// A TrainJob that was Pending did not start before its pods last failed to be scheduled.
-			status.TimeSpent = trainjob.TimeSpent(status, minTime(lastUnschedulable(job, events, e.Time), gone))
+			// A Pending TrainJob did not start before its pods last failed to be scheduled.
+			if n, _ := slices.BinarySearchFunc(unschedulable, at.Time, time.Time.Compare); n > 0 && status.State == trainer.TrainJobPending {
+				status.TimeSpent = trainjob.TimeSpent(status, unschedulable[n-1])
+			}
 			status.State = trainer.TrainJobRunning
 			status.Initializing = false
 		}
 
-		at := metav1.NewTime(maxTime(minTime(e.Time, gone), lastObserved).Truncate(time.Second))
 		status.TimeSpent = trainjob.TimeSpent(status, at.Time)
-		effect.apply(status, at, redact.Sanitize(e.Message))
+		effect.apply(status, at, e.Message)
 		transitions = append(transitions, Transition{
 			Time:      at.Time,
 			State:     status.State,
@@ -123,29 +125,35 @@ func Replay(observed *trainer.TrainJob, events []corev1.Event, gone time.Time) (
 		}
 	}
 
+	status.Restarts = max(status.Restarts, countRestarts(job, events))
+	status.LastFailure = observed.Status.LastFailure
+
+	return job, transitions
+}
+
+// unschedulableTimes returns the sorted times at which the scheduler last rejected each pod.
+func unschedulableTimes(events []corev1.Event) []time.Time {
+	var times []time.Time
+	for i := range events {
+		if events[i].Reason == "FailedScheduling" {
+			times = append(times, podinfo.EventTime(&events[i]).Time)
+		}
+	}
+
+	slices.SortFunc(times, time.Time.Compare)
+	return times
+}
+
+// countRestarts returns the number of restarts that the events of a TrainJob report.
+func countRestarts(job *trainer.TrainJob, events []corev1.Event) int32 {
 	var restarts int64
 	for i := range events {
 		if e := &events[i]; e.InvolvedObject.UID == job.UID && e.Reason == EventRestarted {
 			restarts += int64(max(e.Count, 1))
 		}
 	}
-	status.Restarts = max(status.Restarts, int32(min(restarts, maxReplayedRestarts)))
-	status.LastFailure = observed.Status.LastFailure
 
-	return job, transitions
-}
-
-// lastUnschedulable returns when a Pending TrainJob's pods last failed to be scheduled before the
-// given time. It returns the TrainJob's creation time if they never did.
-func lastUnschedulable(job *trainer.TrainJob, events []corev1.Event, before time.Time) time.Time {
-	last := job.CreationTimestamp.Time
-	for i := range events {
-		at := podinfo.EventTime(&events[i]).Time
-		if job.Status.State == trainer.TrainJobPending && events[i].Reason == "FailedScheduling" && at.Before(before) {
-			last = maxTime(last, at)
-		}
-	}
-	return last
+	return int32(min(restarts, maxReplayedRestarts))
 }
 
 // apply updates a status for an event with the given time and message.
