@@ -1,0 +1,156 @@
+package clients
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/test/util/builders"
+	"github.com/trainjob/controller/test/util/cluster"
+	"github.com/trainjob/controller/test/util/harness"
+)
+
+// expectSpansAddUp checks that the timeline of a finished or deleted TrainJob agrees with its summary.
+func expectSpansAddUp(t *testing.T, r *history.Record) {
+	t.Helper()
+	queue, run := r.Timeline(time.Now()).TrainJob.Durations()
+	if r.QueueSeconds != int64(queue.Seconds()) || r.RunSeconds != int64(run.Seconds()) {
+		t.Errorf("the spans add up to %v queued and %v running, but the summary is %+v", queue, run, r.Summary)
+	}
+}
+
+func hasRunningPods(r *history.Record) string {
+	isRunning := func(pod corev1.Pod) bool { return pod.Status.Phase == corev1.PodRunning }
+	if r.State != trainer.TrainJobRunning || len(r.Pods) != 2 || !isRunning(r.Pods[0]) || !isRunning(r.Pods[1]) {
+		return fmt.Sprintf("got state %s and %d pods, want two running pods", r.State, len(r.Pods))
+	}
+	return ""
+}
+
+func TestHistoryOfAFinalFailure(t *testing.T) {
+	t.Parallel()
+	server := startHistoryServer(t, t.TempDir())
+	namespace := env.Namespace(t)
+	user := viewerToken(t, namespace)
+	env.NewRuntime(t, namespace, harness.WithHeldPods(harness.WithBackoffLimit(builders.TorchSpec(), 0)))
+	env.NewTrainJob(t, namespace, "a")
+	server.waitForRecord(t, user, namespace, "a", hasRunningPods)
+
+	// One pod crashes, and the other takes a few seconds to stop.
+	pods := env.WaitForPods(t, namespace, "a", 2)
+	annotate := func(annotations string) {
+		patch := []byte(`{"metadata": {"annotations": {` + annotations + `}}}`)
+		_, err := env.Core.CoreV1().Pods(namespace).Patch(t.Context(), pods[0].Name, types.MergePatchType, patch, metav1.PatchOptions{})
+		harness.Must(t, err)
+	}
+	annotate(fmt.Sprintf(`%q: %q, %q: "1h"`, cluster.HoldAnnotation, cluster.HoldTerminating, cluster.RunForAnnotation))
+	env.ExitPod(t, pods[1], 7)
+	server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
+		if r.State != trainer.TrainJobPending || time.Since(r.TrainJob.Status.LastTransitionTime.Time) < 3*time.Second {
+			return fmt.Sprintf("got state %s, want Pending for three seconds", r.State)
+		}
+		return ""
+	})
+	annotate(fmt.Sprintf("%q: null", cluster.HoldAnnotation))
+
+	r := server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string { return findMissing(string(r.State), "Failed") })
+	expectSpansAddUp(t, r)
+	spans := r.Timeline(time.Now()).TrainJob.Spans
+	if slices.ContainsFunc(spans, func(s timeline.Span) bool { return s.Phase == timeline.PhaseRestarting || s.Estimated }) || r.Restarts > 0 {
+		t.Errorf("got %d restarts and spans %+v, want no restart and no estimate", r.Restarts, spans)
+	}
+}
+
+func TestHistoryOutage(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	server := startHistoryServer(t, dir)
+	namespace := env.Namespace(t)
+	user := viewerToken(t, namespace)
+	env.NewRuntime(t, namespace, harness.WithHeldPods(harness.WithBackoffLimit(builders.TorchSpec(), 1)))
+	noRetries := func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(0)) }
+
+	env.NewTrainJob(t, namespace, "suspended")
+	env.NewTrainJob(t, namespace, "restarted")
+	env.NewTrainJob(t, namespace, "completed", builders.TTL(0))
+	env.NewTrainJob(t, namespace, "failed", builders.TTL(0), noRetries)
+	env.NewTrainJob(t, namespace, "deleted")
+	for _, name := range []string{"suspended", "restarted", "completed", "failed", "deleted"} {
+		server.waitForRecord(t, user, namespace, name, hasRunningPods)
+	}
+	server.stop(t)
+
+	env.PatchTrainJob(t, namespace, "suspended", `{"spec": {"suspend": true}}`)
+	env.ExitPod(t, env.WaitForPods(t, namespace, "restarted", 2)[0], 7)
+	env.ExitPod(t, env.WaitForPods(t, namespace, "failed", 2)[0], 7)
+	env.ReleasePods(t, namespace, "completed", "node")
+	env.DeleteTrainJob(t, namespace, "deleted")
+	env.NewTrainJob(t, namespace, "unseen", builders.TTL(0))
+	env.WaitForAttempt(t, namespace, "unseen", 1)
+	env.ReleasePods(t, namespace, "unseen", "node")
+
+	env.WaitForAttempt(t, namespace, "restarted", 2)
+	env.WaitForDeleted(t, namespace, "deleted")
+	for _, name := range []string{"completed", "failed", "unseen"} {
+		env.WaitForEvent(t, namespace, name, timeline.EventTTLExpired)
+		env.WaitForDeleted(t, namespace, name)
+	}
+	harness.Eventually(t, harness.Timeout, func() string {
+		if n := len(env.ListPods(t, namespace, "suspended", "node")) + len(env.ListPods(t, namespace, "restarted", "node")); n != 2 {
+			return fmt.Sprintf("got %d pods, want only the two of the second attempt", n)
+		}
+		return ""
+	})
+	server = startHistoryServer(t, dir)
+
+	for name, wantRunning := range map[string]int{"suspended": 0, "restarted": 2} {
+		r := server.waitForRecord(t, user, namespace, name, func(r *history.Record) string {
+			phases := map[corev1.PodPhase]int{}
+			for _, pod := range r.Objects(time.Now()).Pods {
+				phases[pod.Status.Phase]++
+			}
+			if phases[inspect.PodDeleted] != 2 || phases[corev1.PodRunning] != wantRunning {
+				return fmt.Sprintf("TrainJob %s has pods %v, want 2 deleted and %d running", name, phases, wantRunning)
+			}
+			return ""
+		})
+
+		// The simulated nodes have no GPUs.
+		r.TrainJob.Status.Resources.GPUsPerNode = 1
+		r.AdvanceTo(time.Now().Add(100 * time.Hour))
+		if extra := r.GPUHours - 100*float64(wantRunning); extra < 0 || extra > 1 || !r.GPUHoursUncertain {
+			t.Errorf("TrainJob %s has %v GPU-hours after 100 hours (uncertain: %t), want an estimate for %d running pods",
+				name, r.GPUHours, r.GPUHoursUncertain, wantRunning)
+		}
+	}
+
+	for name, want := range map[string]string{
+		"completed": "Complete, TTLExpired", "failed": "Failed, TTLExpired", "unseen": "Complete, TTLExpired", "deleted": "Unknown, Unknown",
+	} {
+		r := server.waitForRecord(t, user, namespace, name, func(r *history.Record) string {
+			return findMissing(fmt.Sprintf("%s: %s, %s, uncertain: %t", name, r.State, r.DeletionReason, r.Uncertain), want+", uncertain: true")
+		})
+		expectSpansAddUp(t, r)
+		if spans := r.Timeline(time.Now()).TrainJob.Spans; len(spans) == 0 && name != "deleted" && r.Finished.After(r.Created) {
+			t.Errorf("TrainJob %s has no timeline", name)
+		}
+
+		_, page, err := server.get(t.Context(), user, "/jobs/"+string(r.UID))
+		harness.Must(t, err)
+		expectContains(t, string(page), "~ marks an estimate")
+	}
+
+	printed := startPlugin(namespace, "history", "completed", "--token", user,
+		"--history-url", "https://"+server.address, "--history-ca-file", filepath.Join(dir, "tls.crt")).wait(t)
+	expectContains(t, printed, "Complete", "~ marks an estimate")
+}
