@@ -20,8 +20,9 @@ import (
 // maxMetricColumns keeps a table readable. Each TrainJob can report hundreds of metrics.
 const maxMetricColumns = 8
 
-// howToReport explains how training code reports metrics.
-const howToReport = `To report one, call update_trainjob_status(metrics={"loss": loss}) from kubeflow.trainer in your training code`
+// howToReport explains how training code reports metrics. Without force, the SDK drops a report that
+// closely follows another, as the final one often does.
+const howToReport = `To report one, call kubeflow.trainer.update_trainjob_status(metrics={"loss": loss}, force=True) in your training code`
 
 // Run is a TrainJob in a comparison.
 type Run[T any] struct {

@@ -28,7 +28,7 @@ var tableHeader = describe.Row{Leading: []string{"NAME", "STATE", "RESTARTS", "R
 // maxMessageBytes is the width of the MESSAGE column. The status of one TrainJob has the whole message.
 const maxMessageBytes = 160
 
-// printTable prints one row for each TrainJob. It sends no requests.
+// printTable prints one row for each TrainJob. It sends no requests, and can modify jobs.
 func printTable(o *cmdutil.Options, p *cmdutil.Printer, jobs []trainer.TrainJob, order describe.Order, now time.Time) error {
 	var runs []describe.Run[*inspect.Status]
 	var decodeErr error
@@ -37,6 +37,12 @@ func printTable(o *cmdutil.Options, p *cmdutil.Printer, jobs []trainer.TrainJob,
 			cmdutil.PrintError(o.ErrOut, err)
 			decodeErr = cmdutil.ErrAlreadyReported
 			continue
+		}
+
+		// Masking secrets in these long texts would take most of the time, and only structured output has them.
+		if format := p.Format(); format == "" || format == "name" {
+			jobs[i].Status.Attempts = nil
+			jobs[i].Status.LastFailure = nil
 		}
 		runs = append(runs, newRun(&jobs[i], now))
 	}
