@@ -33,6 +33,7 @@ var pages = map[string]string{
 	"diff":          "/diff?job=llama-tune-1-uid&job=llama-tune-2-uid",
 	"diverged":      "/jobs/conformer-uid",
 	"diff-diverged": "/diff?job=conformer-uid&job=whisper-small-uid",
+	"unknown":       "/jobs/detr-ablation-uid",
 	"invalid":       "/?labelSelector=owner:ana",
 	"nowhere":       "/nowhere",
 	"deleted":       "/jobs/whisper-small-uid",
@@ -308,7 +309,7 @@ func TestKeyboardNavigation(t *testing.T) {
 		}
 		order = append(order, name)
 	}
-	if want := []string{"Skip to content", "TrainJob history", "Auto-refresh", "9 All", "1 Pending"}; !slices.Equal(order, want) {
+	if want := []string{"Skip to content", "TrainJob history", "Auto-refresh", "10 All", "1 Pending"}; !slices.Equal(order, want) {
 		t.Errorf("got tab order %q, want %q", order, want)
 	}
 	// Search, select two TrainJobs and compare them using only the keyboard.
