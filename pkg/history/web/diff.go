@@ -211,8 +211,8 @@ func compareDocuments(name string, records [2]*history.Record, getYAML func(*his
 	return d
 }
 
-// commonMaskedLines returns each masked line that is in both documents, after the line before it,
-// which names the flag or the environment variable.
+// commonMaskedLines returns each masked line that is in both documents. If a line has only the
+// value, it includes the line before, which names the flag or the environment variable.
 func commonMaskedLines(a, b string) string {
 	inB := sets.New(strings.Split(b, "\n")...)
 	lines := strings.Split(a, "\n")
@@ -221,7 +221,9 @@ func commonMaskedLines(a, b string) string {
 		if !strings.Contains(line, redact.MaskedValue) || !inB.Has(line) || len(quoted) >= maxDiffLines {
 			continue
 		}
-		if i > 0 && !strings.Contains(lines[i-1], redact.MaskedValue) {
+		trimmed := strings.TrimSpace(line)
+		isOnlyValue := trimmed == "- "+redact.MaskedValue || trimmed == "value: "+redact.MaskedValue
+		if isOnlyValue && i > 0 && !strings.Contains(lines[i-1], redact.MaskedValue) {
 			quoted = append(quoted, lines[i-1])
 		}
 		quoted = append(quoted, line)

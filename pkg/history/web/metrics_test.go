@@ -129,12 +129,12 @@ func TestCompareCauses(t *testing.T) {
 func TestCompareAdmitsItsLimits(t *testing.T) {
 	masked := func(name string) history.Change {
 		change := makePopulatedChange(t, name, "x")
-		change.TrainJob.Spec.Trainer.Args = []string{"--token", "(masked)"}
+		change.TrainJob.Spec.Trainer.Args = []string{"--token", "(masked)", "--epochs=3", "--hf_key=(masked)"}
 		change.Snapshot = ""
 		return change
 	}
 	page := newTestServer(t, masked("a"), masked("b")).get(t, "/diff?job=a-uid&job=b-uid", http.StatusOK)
-	expectTexts(t, page, "Masked values may differ", "Masked values cannot be compared", "- --token\n    - (masked)",
+	expectTexts(t, page, "Masked values may differ", "Masked values cannot be compared", "- --token\n    - (masked)\n    - --hf_key=(masked)<",
 		"Cannot be compared: for A, no runtime snapshot was recorded")
 	if strings.Contains(page, "No differences") {
 		t.Errorf("the page claims that there are no differences:\n%s", page)
