@@ -162,7 +162,9 @@ func TestProgramOnPages(t *testing.T) {
 	image := builders.TorchSpec().Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Image
 
 	for path, want := range map[string][]string{
-		"/jobs/own-uid":                       {"llama:v2", "python <span>-c</span> 'print(1)'", `href="/?labelSelector=example.com%2fowner%3Dana">example.com/owner=ana`},
+		"/jobs/own-uid": {
+			"llama:v2", "python <span>-c</span> 'print(1)'", `href="/?labelSelector=example.com%2fowner%3Dana">example.com/owner=ana`,
+		},
 		"/jobs/inherited-uid":                 {"<dd>" + image + "</dd>", "--lr=1"},
 		"/diff?job=own-uid&job=inherited-uid": {"<td>llama:v2</td><td>" + image, "python <span>-c</span> 'print(1)'", "example.com/owner=ana"},
 	} {
