@@ -88,6 +88,21 @@ func TestFalseSuccessIsCounted(t *testing.T) {
 	}
 }
 
+func TestFalseSuccessDuringDeletion(t *testing.T) {
+	runScript(t, settings{restartedBy: actorController}, result{}, func(s *script) {
+		s.backoffLimit = 1
+		s.startTrainJob(1)
+		s.patch(actorUser, scriptedJob, `{"metadata":{"finalizers":["example.com/keep"]}}`)
+		s.delete(actorUser, scriptedJob, deleteBackground)
+		s.settle()
+		s.stopWithCodeZero(s.pod(0), crashHidden)
+		if got, want := s.result(), failedWith(trainer.FailureError); got != want {
+			t.Errorf("Got %+v before the removal, want %+v", got, want)
+		}
+		s.patch(actorUser, scriptedJob, `{"metadata":{"finalizers":null}}`)
+	})
+}
+
 func TestHiddenCrashBesideDeadNode(t *testing.T) {
 	runScript(t, settings{restartedBy: actorController}, restartedOnce, func(s *script) {
 		s.startTrainJob(2)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -313,9 +314,24 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		c.checkBlockedStep(a, job)
 	case interrupted && restartable, interrupted && blocker != trainer.BlockerKindPod:
 		c.addViolationf("TrainJob %s was neither restarted nor reported as blocked after its training was interrupted", job.Name)
+	case !restartable && c.hasFailedIndex(js):
+		// As with a plain Job, the other indexes continue. The status must not look healthy.
+		if status.State != trainer.TrainJobPending || status.LastFailure == nil {
+			c.addViolationf("TrainJob %s is %s with lastFailure %s, although an index has failed", job.Name, status.State, toJSON(status.LastFailure))
+		}
 	case len(a.interruptions()) == 0:
 		c.checkHealthyJob(job, js)
 	}
+}
+
+// hasFailedIndex reports whether the trainer Job continues without an index that has exceeded backoffLimitPerIndex.
+func (c *checker) hasFailedIndex(js *jobset.JobSet) bool {
+	job := decode[batchv1.Job](c.server, c.server.objects[jobKey(js.Name, trainerJob)])
+	if !c.limitsEachIndex || job == nil || job.Status.Failed <= c.podRetries {
+		return false
+	}
+
+	return job.Status.Active+job.Status.Succeeded < *job.Spec.Completions
 }
 
 // checkBlockedStep checks a TrainJob whose attempt continues, although a lost pod keeps one of its steps from completing.

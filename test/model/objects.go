@@ -266,6 +266,9 @@ const (
 	progressDeadlineExceeded = "Failed/" + trainer.ReasonProgressDeadlineExceeded
 )
 
+// failedByInterruption is the outcome of a false success that cannot be restarted.
+const failedByInterruption = "Failed/" + trainer.ReasonPodInterrupted
+
 // isLimitExceeded reports whether the controller has failed a TrainJob because of a deadline or a counted failure.
 func isLimitExceeded(job *trainer.TrainJob) bool {
 	return slices.Contains([]string{backoffLimitExceeded, failedByPolicy, deadlineExceeded, progressDeadlineExceeded}, getOutcome(job))

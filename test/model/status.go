@@ -84,7 +84,7 @@ func (c *checker) checkOutcome(h *history, after *trainer.TrainJob, limits train
 	case outcome == progressDeadlineExceeded && !restartable && len(h.allAttempts) > 0:
 		c.count("progress deadline exceeded")
 		c.checkStalled(h.allAttempts[len(h.allAttempts)-1], before)
-	case outcome == "Failed/"+trainer.ReasonPodInterrupted && !restartable:
+	case outcome == failedByInterruption && !restartable:
 		c.count("failed after an interruption")
 		if !slices.ContainsFunc(h.allAttempts, func(a *attempt) bool { return len(a.interruptions()) > 0 }) {
 			c.addViolationf("TrainJob %s is %s, but no Job has counted an interrupted pod as succeeded", after.Name, outcome)

@@ -43,7 +43,7 @@ func TestHistoryRestoreInRebuiltCluster(t *testing.T) {
 
 	server := startHistoryServer(t, t.TempDir())
 	out, _ := server.run(t, "restore", backup, "--adopt-namespaces", namespace)
-	expectContains(t, out, `invalid --adopt-namespaces "rebuilt"`)
+	expectContains(t, out, "invalid --adopt-namespaces", "no such namespace")
 
 	env.Kubectl(t, "create", "namespace", namespace)
 	team := newTenant(t, namespace)
