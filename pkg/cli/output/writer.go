@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"unicode"
+	"unicode/utf8"
 )
 
 // controlRegexp matches ANSI control sequences, and control characters other than newline and tab.
@@ -99,8 +101,9 @@ func (w *Writer) Printf(format string, args ...any) { fmt.Fprintf(w, format, arg
 // formatting characters such as the zero-width joiner, which YAML does not escape, so that printed
 // manifests are not altered.
 func StripControlCharacters(text string) string {
-	// Almost every line of a log is plain ASCII, and the expression is slow.
-	if !strings.ContainsFunc(text, func(r rune) bool { return r > '~' || (r < ' ' && r != '\n') }) {
+	// Almost every line of a log has nothing to remove, and the expression is slow.
+	isControl := func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' }
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, isControl) {
 		return text
 	}
 
