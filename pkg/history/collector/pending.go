@@ -46,17 +46,7 @@ func (p *pendingChange) add(c *history.Change) {
 		p.JobSet = c.JobSet
 	}
 
-	for _, t := range c.Transitions {
-		same := func(o history.Transition) bool {
-			return o.Time.Equal(t.Time) && o.Attempt == t.Attempt && o.State == t.State && o.Reason == t.Reason
-		}
-		if i := slices.IndexFunc(p.Transitions, same); i >= 0 {
-			p.Transitions[i] = t // the message may have changed
-		} else {
-			p.Transitions = append(p.Transitions, t)
-		}
-	}
-
+	p.addTransitions(c.Transitions)
 	p.Logs = append(p.Logs, c.Logs...)
 	for _, point := range c.ProgressHistory {
 		if n := len(p.ProgressHistory); n > 0 && p.ProgressHistory[n-1].Key().Equal(point.Key()) {
@@ -69,6 +59,20 @@ func (p *pendingChange) add(c *history.Change) {
 	putIfNewer(&p.jobs, c.Jobs)
 	putIfNewer(&p.pods, c.Pods)
 	putIfNewer(&p.events, c.Events)
+}
+
+// addTransitions adds state changes, or updates those that p already has.
+func (p *pendingChange) addTransitions(transitions []history.Transition) {
+	for _, t := range transitions {
+		same := func(o history.Transition) bool {
+			return o.Time.Equal(t.Time) && o.Attempt == t.Attempt && o.State == t.State && o.Reason == t.Reason
+		}
+		if i := slices.IndexFunc(p.Transitions, same); i >= 0 {
+			p.Transitions[i] = t // the message may have changed
+		} else {
+			p.Transitions = append(p.Transitions, t)
+		}
+	}
 }
 
 // size returns the approximate number of objects in p.

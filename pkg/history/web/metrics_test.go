@@ -21,7 +21,7 @@ func withReports(t *testing.T, name string, start int, reports ...string) histor
 	change.ProgressHistory = nil
 	for i, report := range reports {
 		point := history.ProgressPoint{Time: builders.Time(start + 5*i), Metrics: map[string]string{}}
-		for _, metric := range strings.Fields(report) {
+		for metric := range strings.FieldsSeq(report) {
 			key, value, _ := strings.Cut(metric, "=")
 			point.Metrics[key] = value
 		}
