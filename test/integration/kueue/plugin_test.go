@@ -43,14 +43,14 @@ func TestPluginRerun(t *testing.T) {
 	expectPluginOutput(t, namespace, "Queue:     queue, admitted", "status", "a-2")
 
 	// Rerunning an admitted TrainJob creates a copy that must go through admission again.
-	expectPluginOutput(t, namespace, "a-3 created", "rerun", "a-2")
+	expectPluginOutput(t, namespace, "a-2-2 created", "rerun", "a-2")
 	harness.Eventually(t, harness.Timeout, func() string {
-		if w := getWorkload(t, namespace, "a-3"); w == nil || len(w.Status.Conditions) == 0 {
+		if w := getWorkload(t, namespace, "a-2-2"); w == nil || len(w.Status.Conditions) == 0 {
 			return "Kueue has not evaluated the new TrainJob"
 		}
 		return ""
 	})
-	expectPluginOutput(t, namespace, "insufficient unused quota", "status", "a-3")
+	expectPluginOutput(t, namespace, "insufficient unused quota", "status", "a-2-2")
 }
 
 // The commands that suspend prints stop the TrainJob, so that it can be scaled, and queue it again.

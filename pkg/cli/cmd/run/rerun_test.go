@@ -89,7 +89,7 @@ func TestNextName(t *testing.T) {
 		name string
 		n    int
 		want string
-	}{{"bert", 2, "bert-2"}, {"bert", 3, "bert-3"}, {"bert-7", 2, "bert-8"}, {"bert-20260101", 2, "bert-20260101-2"}} {
+	}{{"bert", 2, "bert-2"}, {"bert", 3, "bert-3"}, {"lr-1e-2", 2, "lr-1e-2-2"}, {"bert-20260101", 2, "bert-20260101-2"}} {
 		if got := nextName(test.name, test.n); got != test.want {
 			t.Errorf("nextName(%q, %d) = %q, want %q", test.name, test.n, got, test.want)
 		}
