@@ -49,9 +49,30 @@ type Order struct {
 
 // AddFlags adds --sort-by and --descending.
 func (o *Order) AddFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&o.Metric, "sort-by", "", "Metric to sort by, lowest first. NaN, infinite and missing values are last.")
+	flags.Var((*metricFlag)(&o.Metric), "sort-by", "Metric to sort by, lowest first. NaN, infinite and missing values are last.")
 	flags.BoolVar(&o.Descending, "descending", false, "If true, --sort-by puts the highest value first.")
 }
+
+// metricFlag is the value of --sort-by.
+type metricFlag string
+
+// Set implements pflag.Value.
+func (m *metricFlag) Set(value string) error {
+	// With an unset shell variable, the first run by name would pass for the best.
+	if value == "" {
+		return errors.New("must be the name of a metric, such as loss")
+	}
+
+	*m = metricFlag(value)
+
+	return nil
+}
+
+// String implements pflag.Value.
+func (m *metricFlag) String() string { return string(*m) }
+
+// Type implements pflag.Value.
+func (*metricFlag) Type() string { return "string" }
 
 // Validate rejects flags that would have no effect. names holds the arguments of the command.
 func (o *Order) Validate(names []string) error {

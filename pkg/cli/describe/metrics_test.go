@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 )
 
 // newRuns returns runs that are named after their loss. "-" has no metrics.
@@ -72,5 +74,15 @@ func TestPrintRunsWithHostileMetrics(t *testing.T) {
 	}
 	if !strings.Contains(notes.String(), "omits 95 metrics") {
 		t.Errorf("got notes %q, want the number of omitted metrics", &notes)
+	}
+}
+
+func TestSortByEmptyMetric(t *testing.T) {
+	var order Order
+	flags := pflag.NewFlagSet("status", pflag.ContinueOnError)
+	order.AddFlags(flags)
+
+	if err := flags.Set("sort-by", ""); err == nil {
+		t.Error("got no error for an empty --sort-by")
 	}
 }
