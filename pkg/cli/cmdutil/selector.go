@@ -78,7 +78,7 @@ func (s *Selector) List(ctx context.Context, c *cluster.Client) (*trainer.TrainJ
 	return list, nil
 }
 
-// AcceptSelector adds --selector to a command that SetupJobCommand has set up. With that flag, the
+// AcceptSelector adds --selector to a command whose Args and RunE handle names. With that flag, the
 // command calls run once, with the selected TrainJobs.
 func (o *Options) AcceptSelector(cmd *cobra.Command, run func(ctx context.Context, c *cluster.Client, jobs []trainer.TrainJob) error) {
 	selector := &Selector{}

@@ -62,6 +62,26 @@ func (o *Options) RunTogether(ctx context.Context, jobs []trainer.TrainJob, run 
 	return o.resultOfTasks(ctx, failed.Load())
 }
 
+// ReadAhead starts to call read for the TrainJobs in args, up to limit at a time. It returns a function
+// that waits for the result of one of their names.
+func ReadAhead[T any](ctx context.Context, args []string, limit int, read func(name string) (T, error)) func(name string) (T, error) {
+	results := map[string]func() (T, error){}
+	for _, arg := range args {
+		name := ParseJobName(arg)
+		results[name] = sync.OnceValues(func() (result T, err error) {
+			err = PanicAsError(func() (err error) {
+				result, err = read(name)
+				return err
+			})
+			return result, err
+		})
+	}
+
+	go workqueue.ParallelizeUntil(ctx, limit, len(args), func(i int) { _, _ = results[ParseJobName(args[i])]() })
+
+	return func(name string) (T, error) { return results[name]() }
+}
+
 func (o *Options) runTask(ctx context.Context, name string, schedule func(write func()), run func(*Task) error, failed *atomic.Bool) {
 	if ctx.Err() != nil {
 		return

@@ -76,3 +76,29 @@ func TestRunInOrderInterrupted(t *testing.T) {
 		t.Errorf("got error %v, tasks %v and output %q, want only the interrupt of the first task", err, started, errs)
 	}
 }
+
+func TestReadAhead(t *testing.T) {
+	// The first read ends only after the last one has started.
+	lastStarted := make(chan struct{})
+	result := ReadAhead(t.Context(), []string{"a", "b", "trainjob/c", "c"}, 2, func(name string) (string, error) {
+		switch name {
+		case "a":
+			<-lastStarted
+		case "b":
+			panic("broken")
+		case "c":
+			close(lastStarted)
+		}
+
+		return strings.ToUpper(name), nil
+	})
+
+	for _, name := range []string{"a", "c"} {
+		if got, err := result(name); got != strings.ToUpper(name) || err != nil {
+			t.Errorf("got %q and error %v for %s, want its name in upper case", got, err, name)
+		}
+	}
+	if _, err := result("b"); !strings.Contains(fmt.Sprint(err), "broken") {
+		t.Errorf("got error %v, want the panic", err)
+	}
+}

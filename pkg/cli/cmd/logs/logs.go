@@ -18,7 +18,7 @@ import (
 
 const (
 	// maxConcurrentJobs is the number of selected TrainJobs whose logs are read at a time.
-	maxConcurrentJobs = 8
+	maxConcurrentJobs = 32
 	// maxFollowedJobs limits --follow, which keeps several requests open for each TrainJob.
 	maxFollowedJobs = 100
 )
