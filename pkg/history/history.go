@@ -83,9 +83,9 @@ type Summary struct {
 	LastUpdateTime time.Time `json:"-"`
 	// Initializing is true while a Running TrainJob runs its initializers, which counts as queue time.
 	Initializing bool `json:"-"`
-	// Uncertain is true if the TrainJob disappeared before its final status was observed. State is
-	// then the outcome that its events report, or timeline.StateUnknown. Restarts, QueueSeconds and
-	// RunSeconds are estimates.
+	// Uncertain is true if Restarts, QueueSeconds and RunSeconds are estimates. Either an external
+	// runtime's TrainJob changed its state unobserved, or the TrainJob disappeared before its final
+	// status was observed. State is then the outcome that its events report, or timeline.StateUnknown.
 	Uncertain bool `json:"uncertain,omitempty"`
 
 	// Deleted is the time at which the deletion was observed. It is zero while the TrainJob exists.

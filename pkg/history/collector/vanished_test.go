@@ -2,6 +2,7 @@ package collector
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -162,5 +163,44 @@ func TestExternalRuntimeDurations(t *testing.T) {
 
 	if got := f.flushAndGetRecord(job.UID); got.QueueSeconds != 10 || got.RunSeconds != 20 {
 		t.Errorf("got %+v, want the 10 seconds of suspension and 20 seconds of running that the timeline shows", got.Summary)
+	}
+}
+
+func TestExternalRuntimeOutage(t *testing.T) {
+	life := []trainer.TrainJobState{
+		trainer.TrainJobRunning, trainer.TrainJobSuspended, trainer.TrainJobRunning,
+		trainer.TrainJobSuspended, trainer.TrainJobRunning, trainer.TrainJobComplete,
+	}
+
+	for name, tc := range map[string]struct {
+		steps  int
+		missed []int
+	}{
+		"no outage":                     {steps: 6},
+		"a suspension":                  {steps: 3, missed: []int{1}},
+		"an earlier suspension":         {steps: 6, missed: []int{1}},
+		"the last run":                  {steps: 6, missed: []int{4}},
+		"a suspension and the last run": {steps: 6, missed: []int{3, 4}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			job := builders.TrainJob("a", builders.ExternalRuntime("example.com", "SlurmRuntime", "slurm"))
+			job.Status.FirstStartTime = &job.CreationTimestamp
+			for i, state := range life[:tc.steps] {
+				builders.State(state, string(state), builders.Time(10*i))(job)
+				if i > 0 && state == trainer.TrainJobRunning {
+					job.Status.ResumeTime = job.Status.LastTransitionTime
+				}
+				if !slices.Contains(tc.missed, i) {
+					f.observe(job, watch.Modified, builders.Time(10*i))
+				}
+			}
+
+			got := f.flushAndGetRecord(job.UID)
+			got.AdvanceTo(builders.Time(100))
+			if want := len(tc.missed) > 0; got.Uncertain != want || got.State != life[tc.steps-1] || got.EndedUnobserved() {
+				t.Errorf("got %+v, want the observed state %s, and uncertain: %t", got.Summary, life[tc.steps-1], want)
+			}
+		})
 	}
 }
