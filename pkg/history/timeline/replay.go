@@ -72,8 +72,19 @@ func Occurrences(job *trainer.TrainJob, events []corev1.Event) []Occurrence {
 	}
 
 	// The name of an event ends with its creation time in nanoseconds.
-	slices.SortStableFunc(all, func(a, b Occurrence) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name)) })
+	slices.SortStableFunc(all, func(a, b Occurrence) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.orderInSecond(), b.orderInSecond()), cmp.Compare(a.Name, b.Name))
+	})
 	return all
+}
+
+// orderInSecond sorts the recreation of a JobSet after the restart that caused it. The controller
+// repeats the event of the first JobSet, whose name is older.
+func (o Occurrence) orderInSecond() int {
+	if o.Reason == EventJobSetCreated && o.Count > 1 {
+		return 1
+	}
+	return 0
 }
 
 // maxReplayedRestarts limits the restarts that events can claim, because tenants can write events.
