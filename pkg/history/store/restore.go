@@ -138,7 +138,7 @@ func (s *Store) copyRecords(ctx context.Context, source *Store) (copied int, err
 	}
 
 	for batch := range slices.Chunk(ids, batchSize) {
-		err := s.withRowWriter(ctx, upsertColumnsSQL(columns), func(w *rowWriter) error {
+		err := s.withRowWriter(ctx, upsertColumnsSQL(columns), upsertNewerObjectSQL, func(w *rowWriter) error {
 			for _, id := range batch {
 				if err := w.copyRecord(ctx, source, id, columns); err != nil {
 					return err

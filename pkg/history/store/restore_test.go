@@ -155,3 +155,21 @@ func TestRestoreAdoptsNamespaces(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoreKeepsTheEndOfAVanishedPod(t *testing.T) {
+	running := newChange("a", 1, withPod("pod"))
+	backup, _ := backupOf(t, running)
+	vanished := history.Change{UID: running.UID, Pods: []corev1.Pod{*history.MarkVanished(&running.Pods[0], builders.Time(10))}}
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		s := openStore(t, database)
+		mustWrite(t, s, running)
+		mustWrite(t, s, vanished)
+
+		_, err := restore(t, database, backup, nil)
+		must(t, err)
+		if pod := mustGetRecord(t, s, running.UID).Pods[0]; history.MayBeRunning(&pod) {
+			t.Errorf("got pod %+v, want it to remain ended", pod.ObjectMeta)
+		}
+	})
+}

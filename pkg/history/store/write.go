@@ -51,7 +51,7 @@ type encodedChange struct {
 // writeRows writes rows in one transaction. If the database rejects the data, it bisects the batch
 // to find the invalid rows.
 func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected history.RejectedError) error {
-	err := s.withRowWriter(ctx, upsertJobSQL, func(w *rowWriter) error {
+	err := s.withRowWriter(ctx, upsertJobSQL, upsertObjectSQL, func(w *rowWriter) error {
 		for i := range rows {
 			if err := w.write(ctx, &rows[i]); err != nil {
 				return fmt.Errorf("TrainJob %s: %w", rows[i].UID, err)
@@ -83,8 +83,8 @@ type rowWriter struct {
 	objectStmt *sql.Stmt
 }
 
-// withRowWriter runs fn in a write transaction. jobSQL is the statement that writes a row of jobs.
-func (s *Store) withRowWriter(ctx context.Context, jobSQL string, fn func(*rowWriter) error) error {
+// withRowWriter runs fn in a write transaction. The statements write a row of jobs and of parts.
+func (s *Store) withRowWriter(ctx context.Context, jobSQL, objectSQL string, fn func(*rowWriter) error) error {
 	return s.inTx(ctx, func(tx *sql.Tx) (err error) {
 		w := &rowWriter{tx: tx}
 
@@ -93,7 +93,7 @@ func (s *Store) withRowWriter(ctx context.Context, jobSQL string, fn func(*rowWr
 			return err
 		}
 		defer w.jobStmt.Close()
-		if w.objectStmt, err = tx.PrepareContext(ctx, upsertObjectSQL); err != nil {
+		if w.objectStmt, err = tx.PrepareContext(ctx, objectSQL); err != nil {
 			return err
 		}
 		defer w.objectStmt.Close()
@@ -116,10 +116,13 @@ ON CONFLICT (uid) DO UPDATE SET version = excluded.version, state = excluded.sta
   gpus = excluded.gpus, queue_seconds = excluded.queue_seconds, run_seconds = excluded.run_seconds, counted_until = excluded.counted_until
 WHERE excluded.version >= jobs.version`
 
-const upsertObjectSQL = `
+const upsertNewerObjectSQL = `
 INSERT INTO parts (job, kind, name, version, time, data) VALUES ($1, $2, $3, $4, $5, $6)
 ON CONFLICT (job, kind, name) DO UPDATE SET version = excluded.version, time = excluded.time, data = excluded.data
-WHERE excluded.version > parts.version OR (excluded.version = parts.version AND excluded.data <> parts.data)`
+WHERE excluded.version > parts.version`
+
+// upsertObjectSQL also replaces an object with the same version, for example to mark a pod as vanished.
+const upsertObjectSQL = upsertNewerObjectSQL + ` OR (excluded.version = parts.version AND excluded.data <> parts.data)`
 
 func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 	if r.Snapshot != "" { // A snapshot can be replaced until the TrainJob starts.
