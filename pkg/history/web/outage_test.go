@@ -81,3 +81,23 @@ func TestStateChangesOfARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestEstimatedTimesKeepAnObservedOutcome(t *testing.T) {
+	job := builders.TrainJob("a", builders.State(trainer.TrainJobComplete, "Done", builders.Time(10)))
+	change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job)}
+	change.Summary.Uncertain = true
+
+	page := newTestServer(t, change).get(t, "/jobs/a-uid", http.StatusOK)
+	if !strings.Contains(page, "~ marks an estimate") || strings.Contains(page, "did not observe this outcome") {
+		t.Errorf("got page %s, want estimated times and an observed outcome", page)
+	}
+}
+
+func TestListOmitsUnknownGPUs(t *testing.T) {
+	job := &trainer.TrainJob{ObjectMeta: builders.TrainJob("a").ObjectMeta}
+	change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), FromEvents: true}
+
+	if page := newTestServer(t, change).get(t, "/", http.StatusOK); !strings.Contains(page, `data-label="GPUs">–`) {
+		t.Errorf("got page %s, want no number of GPUs for a TrainJob that is known only from events", page)
+	}
+}
