@@ -99,14 +99,14 @@ func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
 	return cmp.Or(err, sortErr)
 }
 
-func (o *historyOptions) showsMetrics() bool { return o.selector != "" || o.order.Metric != "" }
+func (o *historyOptions) showsMetrics() bool { return o.selector.IsSet() || o.order.Metric != "" }
 
 // readPages returns up to limit of the TrainJobs that match the flags, most recent first.
 func (o *historyOptions) readPages(ctx context.Context, c *historyClient, limit int) (*jobList, error) {
 	query := url.Values{
 		"state":         {o.state},
 		"runtime":       {o.runtime},
-		"labelSelector": {o.selector},
+		"labelSelector": {o.selector.String()},
 		"queue":         {o.queue},
 	}
 	if !o.all {

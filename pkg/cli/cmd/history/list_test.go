@@ -80,6 +80,8 @@ func TestHistoryOfSweep(t *testing.T) {
 		"-l sweep=lr --sort-by=loss --limit=2 -o jsonpath={.jobs[*].metrics.loss}":       "1e-3 3Only the best 2 of 520",
 		"-l sweep=lr --sort-by=loss --descending --limit=999 -o jsonpath={..jobs..name}": " run-3 run-0 run-2 run-1",
 		"-l sweep=lr --limit=1":                    "RUN TIME LOSS NOTE DELETED",
+		"--selector= --sort-by=loss --limit=1":     `error: invalid argument "" for "-l, --selector"`,
+		"run-0 -l sweep=other-600":                 `error: cannot use --selector with the name "run-0"`,
 		"-l sweep=other-600":                       "To report one, call",
 		"-l sweep=other-600 --sort-by=loss -oname": `error: cannot sort by "loss"`,
 	} {
