@@ -18,6 +18,9 @@ var dataKeyQualifiers = []string{
 	"text", "tgt", "train", "video",
 }
 
+// wordPattern matches a word such as text, TEXT or questionText2, but rarely random letters of mixed case.
+const wordPattern = `([A-Z]{1,10}|[A-Za-z][a-z]{0,19}([A-Z][a-z]{2,19}){0,2})\d{0,2}`
+
 var (
 	// secretNameRegexp matches the names of settings that typically hold secrets. It does not match
 	// common training settings such as TOKENIZERS_PARALLELISM and MAX_TOKENS.
@@ -37,7 +40,7 @@ var (
 	dataKeyRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(` + strings.Join(dataKeyQualifiers, "|") + `)s?[_.-]keys?$` +
 		`|^-*key[_.-](column|col|field|name|prefix)s?$`)
 	// fieldNamesRegexp matches a value that starts with a list of short words, unlike a random credential.
-	fieldNamesRegexp = regexp.MustCompile(`^[A-Za-z]{1,20}\d{0,2}([_./,-]+([A-Za-z]{1,20}\d{0,2}|\d{1,3}))*,?([\s;&|)}\]"'\\]|$)`)
+	fieldNamesRegexp = regexp.MustCompile(`^` + wordPattern + `([_./,-]+(` + wordPattern + `|\d{1,3}))*,?([\s;&|)}\]"'\\]|$)`)
 	// literalRegexp matches a number with an optional unit, or a constant, at the start of a value.
 	literalRegexp = regexp.MustCompile(`^([-+]?(\d{1,12}(\.\d*)?|\.\d+)([eE][-+]?\d+)?(%|[mnuµ]?s|[kKMB])?(/\w{1,6})?` +
 		`|(?i:-?inf|nan|true|false|none|null))([\s,;&|)}\]"'\\]|$)`)

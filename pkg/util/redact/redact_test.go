@@ -129,3 +129,10 @@ func TestMaskSecretsKnowsEverySecretName(t *testing.T) {
 func TestDataKeyWithRandomValue(t *testing.T) {
 	expectMasked(t, "--input_key 3f9a0c71d2e84b56a7c1 --wandb_key word", "--input_key (masked) --wandb_key (masked)")
 }
+
+func TestDataKeyWithRandomLetters(t *testing.T) {
+	expectMasked(t, "CONTENT_KEY=kQzRwTnXbVmLpYhG QUERY_KEY=xKvb/QmZr_pLtW42", "CONTENT_KEY=(masked) QUERY_KEY=(masked)")
+
+	const ordinary = "--text_key TEXT --label_key Answer --input_key questionText"
+	expectMasked(t, ordinary, ordinary)
+}
