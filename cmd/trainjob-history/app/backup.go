@@ -38,8 +38,7 @@ Examples:
 				return store.Backup(cmd.Context(), options.Database, args[0])
 			}
 
-			// The database's volume is the most likely to have space for the temporary copy.
-			return store.StreamBackup(cmd.Context(), options.Database, filepath.Dir(options.Database), cmd.OutOrStdout())
+			return store.StreamBackup(cmd.Context(), options.Database, cmd.OutOrStdout())
 		},
 	}
 

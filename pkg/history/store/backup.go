@@ -1,61 +1,61 @@
 package store
 
 import (
+	"bufio"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-
-	sqlitedriver "modernc.org/sqlite"
 )
 
 // ErrBackupUnsupported is returned for the backup of a PostgreSQL database.
 var ErrBackupUnsupported = errors.New("backup is only supported for SQLite: use pg_dump to back up PostgreSQL")
 
-// Backup writes a consistent copy of a SQLite history database to file, which must not exist. It
-// neither changes the database, nor blocks concurrent reads and writes.
+// Backup is like StreamBackup, but writes the copy to file, which must not exist.
 func Backup(ctx context.Context, database, file string) error {
-	source, err := openForBackup(ctx, database)
+	out, err := createPrivateFile(file)
 	if err != nil {
-		return err
-	}
-	defer source.Close()
-
-	if err := createPrivateFile(file); err != nil {
 		return fmt.Errorf("failed to create the backup: %w", err)
 	}
-	if err := copyPages(ctx, source, file, func() error { return nil }); err != nil {
+
+	if err := errors.Join(StreamBackup(ctx, database, out), out.Sync(), out.Close()); err != nil {
 		return errors.Join(err, os.Remove(file))
 	}
 
 	return nil
 }
 
-// StreamBackup is like Backup, but writes the copy to out. It needs space for a temporary copy in
-// tempDir, which does not remain even if the process is killed.
-func StreamBackup(ctx context.Context, database, tempDir string, out io.Writer) error {
+// StreamBackup writes a consistent copy of a SQLite history database to out. It neither changes the
+// database, nor blocks concurrent reads and writes, and needs no space for a temporary copy.
+func StreamBackup(ctx context.Context, database string, out io.Writer) error {
 	source, err := openForBackup(ctx, database)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
 
-	temp, err := os.CreateTemp(tempDir, "backup-")
+	// One statement reads all pages in one transaction, including those in the write-ahead log.
+	// See https://sqlite.org/dbpage.html.
+	rows, err := source.QueryContext(ctx, "SELECT data FROM sqlite_dbpage ORDER BY pgno")
 	if err != nil {
-		return fmt.Errorf("failed to create a temporary copy: %w", err)
+		return wrapReadError(err)
 	}
-	defer temp.Close()
+	defer rows.Close()
 
-	// The file loses its name while it is empty, so the kernel frees it when this process exits.
-	if err := copyPages(ctx, source, temp.Name(), func() error { return os.Remove(temp.Name()) }); err != nil {
-		_ = os.Remove(temp.Name()) // It usually has no name by now.
-		return err
+	buffered := bufio.NewWriterSize(out, 1<<20)
+	for rows.Next() {
+		var page sql.RawBytes
+		if err := rows.Scan(&page); err != nil {
+			return wrapReadError(err)
+		}
+		if _, err := buffered.Write(page); err != nil {
+			return fmt.Errorf("failed to write the backup: %w", err)
+		}
 	}
 
-	_, err = io.Copy(out, temp)
-	return err
+	return errors.Join(wrapReadError(rows.Err()), buffered.Flush())
 }
 
 // openForBackup opens a history database of any version read-only.
@@ -95,40 +95,4 @@ func openHistoryFile(ctx context.Context, file string) (*sql.DB, error) {
 	}
 
 	return db, nil
-}
-
-// copyPages copies source to an empty file with https://sqlite.org/backup.html. It calls opened
-// after it has opened the file, and before it writes to it.
-func copyPages(ctx context.Context, source *sql.DB, file string, opened func() error) error {
-	// A journal would be a second file, and SQLite refuses to create one for a file without a name.
-	uri, err := fileURI(file, "_pragma=journal_mode(OFF)")
-	if err != nil {
-		return err
-	}
-
-	conn, err := source.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-
-	type backuper interface {
-		NewBackup(uri string) (*sqlitedriver.Backup, error)
-	}
-	err = conn.Raw(func(driverConn any) error {
-		backup, err := driverConn.(backuper).NewBackup(uri)
-		if err != nil {
-			return err
-		}
-		if err = opened(); err == nil {
-			_, err = backup.Step(-1) // One step reads all pages in one transaction.
-		}
-
-		return errors.Join(err, backup.Finish())
-	})
-	if err != nil {
-		return fmt.Errorf("failed to write the backup: %w", err)
-	}
-
-	return nil
 }

@@ -3,11 +3,14 @@ package store
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/trainjob/controller/pkg/history"
 )
 
 func must(t *testing.T, err error) {
@@ -37,16 +40,21 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(data []byte) (int, error) { return f(data) }
 
-// SIGPIPE and SIGKILL run no cleanup, so the temporary copy must not have a name while it has data.
-func TestStreamBackupLeavesNoCopy(t *testing.T) {
-	database, tempDir := filepath.Join(t.TempDir(), "history.db"), t.TempDir()
-	mustWrite(t, openStore(t, database), newChange("a", 1))
+func TestStreamBackup(t *testing.T) {
+	dir := t.TempDir()
+	database := filepath.Join(dir, "history.db")
+	live := openStore(t, database)
+	withLargeLog := func(c *history.Change) { c.Logs = []history.Log{{Text: strings.Repeat("x", 3<<20)}} }
+	mustWrite(t, live, newChange("a", 1, withLargeLog))
+	files := len(readDir(t, dir))
 
 	var streamed bytes.Buffer
-	must(t, StreamBackup(t.Context(), database, tempDir, writerFunc(func(data []byte) (int, error) {
-		if files := readDir(t, tempDir); len(files) > 0 {
-			t.Errorf("got %d temporary files during the backup, want none", len(files))
+	must(t, StreamBackup(t.Context(), database, writerFunc(func(data []byte) (int, error) {
+		// SIGPIPE and SIGKILL run no cleanup, so there must never be a copy on the volume.
+		if got := len(readDir(t, dir)); got != files {
+			t.Errorf("got %d files during the backup, want %d", got, files)
 		}
+		mustWrite(t, live, newChange(fmt.Sprint("during-", streamed.Len()), 1, withLargeLog))
 		return streamed.Write(data)
 	})))
 
@@ -54,11 +62,13 @@ func TestStreamBackupLeavesNoCopy(t *testing.T) {
 	must(t, os.WriteFile(restored, streamed.Bytes(), 0o600))
 	s := openStore(t, restored)
 	checkIntegrity(t, s)
-	mustGetRecord(t, s, "a-uid")
+	if page, err := s.List(t.Context(), history.Query{}); err != nil || len(page.Jobs) != 1 || len(mustGetRecord(t, s, "a-uid").Logs) != 1 {
+		t.Errorf("got %d records (error: %v), want the one from before the backup, with its log", len(page.Jobs), err)
+	}
 
-	err := StreamBackup(t.Context(), database, tempDir, writerFunc(func([]byte) (int, error) { return 0, io.ErrClosedPipe }))
-	if files := readDir(t, tempDir); !errors.Is(err, io.ErrClosedPipe) || len(files) > 0 {
-		t.Errorf("got error %v and %d temporary files after an interruption, want ErrClosedPipe and none", err, len(files))
+	err := StreamBackup(t.Context(), database, writerFunc(func([]byte) (int, error) { return 0, io.ErrClosedPipe }))
+	if !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("got error %v after an interruption, want ErrClosedPipe", err)
 	}
 }
 
@@ -79,7 +89,7 @@ func TestBackupRejectsOtherFiles(t *testing.T) {
 			create(path)
 			before := readDir(t, dir)
 
-			for _, err := range []error{Backup(t.Context(), path, path+".backup"), StreamBackup(t.Context(), path, dir, io.Discard)} {
+			for _, err := range []error{Backup(t.Context(), path, path+".backup"), StreamBackup(t.Context(), path, io.Discard)} {
 				if err == nil || !strings.Contains(err.Error(), "invalid --database") {
 					t.Errorf("got error %v, want one about --database", err)
 				}

@@ -143,18 +143,18 @@ func fileURI(path, settings string) (string, error) {
 const privateMode = 0o600
 
 // createPrivateFile creates an empty file, which must not exist.
-func createPrivateFile(path string) error {
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, privateMode)
-	if err != nil {
-		return err
-	}
-	return file.Close()
+func createPrivateFile(path string) (*os.File, error) {
+	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, privateMode)
 }
 
 // restrictFile creates a SQLite file with privateMode, or gives that mode to the existing files.
 // SQLite creates the other files of a database with the mode of the first.
 func restrictFile(path string) error {
-	if err := createPrivateFile(path); !errors.Is(err, fs.ErrExist) {
+	created, err := createPrivateFile(path)
+	if err == nil {
+		return created.Close()
+	}
+	if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 

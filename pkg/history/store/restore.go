@@ -65,7 +65,7 @@ func Restore(ctx context.Context, database, tempDir string, backup io.Reader, ad
 
 // openCopy writes a backup to file, verifies that it is complete, and migrates it to the current schema.
 func openCopy(ctx context.Context, file string, backup io.Reader) (*Store, error) {
-	out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, privateMode)
+	out, err := createPrivateFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("failed to create a temporary copy: %w", err)
 	}
@@ -125,7 +125,7 @@ func (s *Store) lastNamespaceUID(ctx context.Context, name string) (uid string, 
 	return uid, wrapReadError(err)
 }
 
-// copyRecords copies all records of source in short transactions, and returns how many it has committed.
+// copyRecords moves all records of source in short transactions, and returns how many it has committed.
 func (s *Store) copyRecords(ctx context.Context, source *Store) (copied int, err error) {
 	// Copying the columns that the schema has keeps a restore complete after a migration adds one.
 	columns, err := scanStrings(source.reader.QueryContext(ctx, "SELECT name FROM pragma_table_info('jobs') WHERE name <> 'id'"))
@@ -150,6 +150,12 @@ func (s *Store) copyRecords(ctx context.Context, source *Store) (copied int, err
 			return copied, err
 		}
 		copied += len(batch)
+
+		// The default volume cannot hold a full database twice, so the copy shrinks as the database grows.
+		_, err = source.writer.ExecContext(ctx, "DELETE FROM parts WHERE job <= $1; PRAGMA incremental_vacuum", batch[len(batch)-1])
+		if err != nil {
+			return copied, fmt.Errorf("failed to shrink the temporary copy: %w", err)
+		}
 	}
 
 	return copied, nil

@@ -26,7 +26,7 @@ func backupOf(t *testing.T, changes ...history.Change) ([]byte, *Store) {
 	mustWrite(t, s, changes...)
 
 	var backup bytes.Buffer
-	must(t, StreamBackup(t.Context(), database, t.TempDir(), &backup))
+	must(t, StreamBackup(t.Context(), database, &backup))
 	return backup.Bytes(), s
 }
 
