@@ -77,9 +77,15 @@ func testDatabase(t *testing.T, r Recording, database, recordsFile string) {
 		switch record.State {
 		case "Running":
 			delete(want, "runSeconds")
+			delete(want, "gpuHours")
 		case "Suspended":
 			delete(want, "queueSeconds")
 		}
+
+		// The server derives the GPU-hours from the stored pods.
+		advanced := *record
+		advanced.AdvanceTo(record.Created.Add(time.Hour))
+		record.GPUHours = advanced.GPUHours
 		ExpectWhole(t, "the record of "+summary.Name, want, record)
 
 		// The API does not serve this UID, but access to the record depends on it.
