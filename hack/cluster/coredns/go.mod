@@ -1,4 +1,4 @@
-// Pins CoreDNS for the cluster with real nodes. See docs/development/local-cluster.md.
+// Pins CoreDNS for the cluster with real nodes. See docs/development/testing.md#local-cluster.
 // This is a separate module to isolate its dependencies. Keep its libraries at the versions of the main module.
 module github.com/trainjob/controller/hack/cluster/coredns
 

@@ -1,4 +1,4 @@
-// Pins the JobSet controller for the local control plane. See docs/development/local-cluster.md.
+// Pins the JobSet controller for the local control plane. See docs/development/testing.md#local-cluster.
 // This is a separate module because it needs controller-runtime. Keep its libraries at the versions of the main module.
 module github.com/trainjob/controller/hack/cluster/jobset
 

@@ -1,4 +1,4 @@
-// Pins Kubernetes and etcd for the local control plane. See docs/development/local-cluster.md.
+// Pins Kubernetes and etcd for the local control plane. See docs/development/testing.md#local-cluster.
 // This is a separate module to keep the replace directives that Kubernetes needs out of the main module.
 module github.com/trainjob/controller/hack/cluster/kubernetes
 

@@ -1,4 +1,4 @@
-// Pins Kueue for the local control plane. See docs/development/local-cluster.md.
+// Pins Kueue for the local control plane. See docs/development/testing.md#local-cluster.
 // This is a separate module because it needs controller-runtime and a different version of the Kubernetes libraries.
 module github.com/trainjob/controller/hack/cluster/kueue
 

@@ -1,4 +1,4 @@
-// Pins kwok, which simulates the nodes of the local control plane. See docs/development/local-cluster.md.
+// Pins kwok, which simulates the nodes of the local control plane. See docs/development/testing.md#local-cluster.
 // This is a separate module to isolate its dependencies. Keep its libraries at the versions of the main module.
 module github.com/trainjob/controller/hack/cluster/kwok
 
