@@ -213,7 +213,9 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	case js != nil && c.hasSucceeded(c.attempts[js.UID]):
 		c.addViolationf("TrainJob %s is still %s after its training succeeded", job.Name, status.State)
 	case *job.Spec.Suspend:
-		if status.State != trainer.TrainJobSuspended || started {
+		// A JobSet that is being deleted starts no pods, and can wait for a lost one.
+		isRunning := started && js.DeletionTimestamp == nil
+		if status.State != trainer.TrainJobSuspended || isRunning {
 			c.addViolationf("suspended TrainJob %s is %s/%s, or its JobSet is running", job.Name, status.State, status.Reason)
 		}
 	case started:
