@@ -121,7 +121,7 @@ func TestUndecodableObjects(t *testing.T) {
 	env.WaitForSnapshot(t, waiting)
 
 	env.DeleteTrainJob(t, namespace, "deleted")
-	server.waitForState(t, namespace, "deleted", "Deleted")
+	server.waitForState(t, namespace, "deleted", "Unknown") // The server could not read its last status.
 	expectReported(t, namespace)
 }
 
