@@ -94,6 +94,11 @@ func (f *podFault) showsDisruption(pod *corev1.Pod) bool {
 		return ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0
 	}
 
+	// After the kubelet's last deletion, the pod looks like one that was evicted after it had finished.
+	if f.is(podEvicted) && podstatus.IsTerminal(pod) && ptr.Deref(pod.DeletionGracePeriodSeconds, 1) == 0 {
+		return false
+	}
+
 	stopped := pod.DeletionTimestamp != nil || podstatus.IsTerminal(pod)
 	_, nodeNotReady := getNodeNotReadyTime(pod)
 	marked := nodeNotReady || hasPodCondition(pod, corev1.DisruptionTarget, corev1.ConditionTrue)
