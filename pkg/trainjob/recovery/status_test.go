@@ -72,7 +72,7 @@ func TestStatusWhileJobIsBehind(t *testing.T) {
 func TestOlderDeletionDoesNotMakeJobLate(t *testing.T) {
 	resumed := editJob("node", func(job *batchv1.Job) { job.Status.StartTime = new(timeAt(20)) })
 	w := newWorld(withoutRetries, resumed,
-		pod("b1", deleted(10)), pod("p0", createdAt(20), exited(3, 200)), pod("p1", createdAt(20)))
+		pod("b1", deletedBySuspension(10)), pod("p0", createdAt(20), exited(3, 200)), pod("p1", createdAt(20)))
 
 	w.sync(201, nil)
 	expect(t, "blocker just after the crash", nil, w.job.Status.BlockedBy)
