@@ -185,6 +185,12 @@ func (c *checker) isObservable(f *podFault) bool {
 	return stored || isPastSyncWindow(f.seenAt)
 }
 
+// isEvidentlyInterrupted reports whether the controller can tell that a stored pod has not finished its work.
+func (c *checker) isEvidentlyInterrupted(pod *corev1.Pod) bool {
+	f := c.faults[pod.UID]
+	return f != nil && f.canLookLikeSuccess() && c.isObservable(f)
+}
+
 // isFalseSuccessObservable is like isObservable for a TrainJob without a backoffLimit, whose result depends on how the Job has
 // counted the pod. It needs the exit of the pod, and not only the start of its disruption.
 func (c *checker) isFalseSuccessObservable(f *podFault) bool {

@@ -139,7 +139,7 @@ func (c *checker) correctTrainingCounts(js *jobset.JobSet, counts trainer.JobSta
 	var working int32
 	for _, o := range c.server.listLocked(pods) {
 		pod := c.server.pod(o)
-		succeeded := pod.Status.Phase == corev1.PodSucceeded && !hasPodCondition(pod, corev1.DisruptionTarget, corev1.ConditionTrue)
+		succeeded := pod.Status.Phase == corev1.PodSucceeded && !c.isEvidentlyInterrupted(pod)
 		isWorking := isReady(pod) || succeeded
 		if isWorking && getOwnerUID(o) == job.GetUID() && pod.DeletionTimestamp == nil {
 			working++
@@ -286,7 +286,7 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	}
 
 	a := c.attempts[js.UID]
-	restartable := getEffectiveLimits(job).BackoffLimit != nil
+	restartable := c.hasBackoffLimit(job)
 	c.checkService(a, js)
 
 	isObservable := c.isObservable
@@ -345,7 +345,7 @@ func (c *checker) checkBlockedStep(a *attempt, job *trainer.TrainJob) {
 	})
 
 	switch {
-	case getEffectiveLimits(job).BackoffLimit != nil && !hasOtherStep:
+	case c.hasBackoffLimit(job) && !hasOtherStep:
 		c.addViolationf("TrainJob %s was not restarted, although only a lost pod keeps a step from completing", job.Name)
 	case job.Status.BlockedBy == nil:
 		c.addViolationf("TrainJob %s is %s without a blocker, although none of its steps can continue", job.Name, job.Status.State)

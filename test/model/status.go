@@ -69,7 +69,7 @@ func (c *checker) checkSucceededJobs(h *history, after *trainer.TrainJob) {
 // checkOutcome validates a change of the terminal condition.
 func (c *checker) checkOutcome(h *history, after *trainer.TrainJob, limits trainer.LifecycleLimits) {
 	before := h.job
-	restartable := limits.BackoffLimit != nil && after.DeletionTimestamp == nil
+	restartable := c.hasBackoffLimit(after) && after.DeletionTimestamp == nil
 
 	switch outcome := getOutcome(after); {
 	case outcome == getOutcome(before):
@@ -122,7 +122,7 @@ func (c *checker) checkDeadlineExceeded(job *trainer.TrainJob, limits trainer.Li
 	}
 
 	// With a backoffLimit, a finished JobSet does not always finish the TrainJob.
-	restartable := limits.BackoffLimit != nil && job.DeletionTimestamp == nil
+	restartable := c.hasBackoffLimit(job) && job.DeletionTimestamp == nil
 	mayRestart := !a.isFinished() || a.anyRun(c.hasLostNeededPod)
 	if restartable && mayRestart {
 		return
