@@ -1,7 +1,9 @@
 package shell
 
 import (
+	"path"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 	"mvdan.cc/sh/v3/syntax"
@@ -128,11 +130,14 @@ func isExitCode(expansion *syntax.ParamExp) bool {
 func stopsEarly(file *syntax.File, commands sets.Set[*syntax.CallExpr]) bool {
 	isBackground := func(statement *syntax.Stmt) bool { return statement.Background }
 	runsInBackground := runsAny(file, isBackground, commands)
+	timeoutIsInVariable := slices.ContainsFunc(findAll[*syntax.Assign](file), assignsTimeout)
 
 	killsByName := sets.New[*syntax.CallExpr]()
 	for _, call := range findAll[*syntax.CallExpr](file) {
 		switch {
 		case commands.Has(call) && mentions(call, "timeout"):
+			return true
+		case commands.Has(call) && timeoutIsInVariable && len(findAll[*syntax.ParamExp](call)) > 0:
 			return true
 		case runsInBackground && mentions(call, "kill", "pkill", "killall"):
 			// Otherwise, the script kills a helper such as TensorBoard, or a leftover process.
@@ -143,6 +148,21 @@ func stopsEarly(file *syntax.File, commands sets.Set[*syntax.CallExpr]) bool {
 	}
 
 	return runsAny(file, isBackground, killsByName) || runsAny(file, isFunction, killsByName)
+}
+
+// assignsTimeout reports whether a variable gets a command that starts with timeout, as in
+// LIMIT="timeout 1h" or LIMIT=(timeout 1h).
+func assignsTimeout(assignment *syntax.Assign) bool {
+	value := assignment.Value
+	if assignment.Array != nil && len(assignment.Array.Elems) > 0 {
+		value = assignment.Array.Elems[0].Value
+	}
+	if value == nil {
+		return false
+	}
+	name, _, _ := strings.Cut(literal(value.Parts), " ")
+
+	return path.Base(name) == "timeout"
 }
 
 // passesOnScript reports whether one of the commands is another shell with an inline script, whose
