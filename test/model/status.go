@@ -122,7 +122,7 @@ func (c *checker) checkDeadlineExceeded(job *trainer.TrainJob, limits trainer.Li
 	}
 
 	// With a backoffLimit, a finished JobSet does not always finish the TrainJob.
-	restartable := c.hasBackoffLimit(job) && job.DeletionTimestamp == nil
+	restartable := limits.BackoffLimit != nil && a.number > 0 && job.DeletionTimestamp == nil
 	mayRestart := !a.isFinished() || a.anyRun(c.hasLostNeededPod)
 	if restartable && mayRestart {
 		return

@@ -30,50 +30,58 @@ type earlyFailures struct {
 }
 
 type earlyFailure struct {
-	pod  *podinfo.Pod
-	seen time.Time
+	pod          *podinfo.Pod
+	inWatchOrder bool
+	seen         time.Time
 }
 
-// watchEarlyFailures collects the versions of pods that leave the cache. The controller's handler
-// receives the others.
+// watchEarlyFailures collects the versions of pods in the order in which they arrive. That order
+// shows whether a user deleted a pod before its peers failed.
 func watchEarlyFailures(pods cache.TypedSharedIndexInformer[*podinfo.Pod], clock clock.PassiveClock) *earlyFailures {
 	e := &earlyFailures{clock: clock}
 	_, err := pods.AddTypedEventHandler(cache.TypedResourceEventHandlerDetailedFuncs[*podinfo.Pod]{
-		UpdateFunc: func(old, _ *podinfo.Pod) { e.add(old) },
-		DeleteFunc: func(deleted cache.DeletedObject[*podinfo.Pod]) { e.add(deleted.OptionalObj) },
+		AddFunc: func(pod *podinfo.Pod, isInInitialList bool) {
+			e.add(earlyFailure{pod: pod, inWatchOrder: !isInInitialList})
+		},
+		UpdateFunc: func(old, pod *podinfo.Pod) {
+			e.add(earlyFailure{pod: old}) // The limit may have dropped it, and now it leaves the cache.
+			e.add(earlyFailure{pod: pod, inWatchOrder: true})
+		},
+		DeleteFunc: func(deleted cache.DeletedObject[*podinfo.Pod]) { e.add(earlyFailure{pod: deleted.OptionalObj}) },
 	})
 	utilruntime.HandleError(err) // This fails only during shutdown.
 
 	return e
 }
 
-func (e *earlyFailures) add(pod *podinfo.Pod) {
-	if pod == nil || pod.Failure == nil {
+func (e *earlyFailures) add(entry earlyFailure) {
+	if entry.pod == nil || entry.pod.Failure == nil {
 		return
 	}
 
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	if !e.drained {
-		e.entries = append(e.entries, earlyFailure{pod: pod, seen: e.clock.Now()})
+	isSameFailure := func(other earlyFailure) bool {
+		return other.pod.UID == entry.pod.UID && !FailureHasChanged(other.pod, entry.pod)
+	}
+	if !e.drained && !slices.ContainsFunc(e.entries, isSameFailure) {
+		entry.seen = e.clock.Now()
+		e.entries = append(e.entries, entry)
 		e.entries = slices.Delete(e.entries, 0, max(len(e.entries)-maxEarlyFailures, 0))
 	}
 }
 
-// drain returns the recent pods, and stops collecting.
-func (e *earlyFailures) drain() []*podinfo.Pod {
+// drain passes the recent pods to keep, and stops collecting. A concurrent call waits until it is done.
+func (e *earlyFailures) drain(keep func(pod *podinfo.Pod, inWatchOrder bool)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	var pods []*podinfo.Pod
 	for _, entry := range e.entries {
 		if e.clock.Since(entry.seen) < maxEarlyFailureAge {
-			pods = append(pods, entry.pod)
+			keep(entry.pod, entry.inWatchOrder)
 		}
 	}
 	e.entries = nil
 	e.drained = true
-
-	return pods
 }

@@ -254,7 +254,7 @@ func TestStart(t *testing.T) {
 		f.Delete(pod)
 	}
 
-	runWithFixture(t, "adds the recent failures that have left the cache", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "adds each recent failure once", func(t *testing.T, f *fixture) {
 		f.Start()
 		remove(f, "old", exited(1))
 		f.Step(time.Second)
@@ -266,7 +266,19 @@ func TestStart(t *testing.T) {
 		f.expectPods()
 
 		f.store.Start()
-		f.expectPods("removed", "updated")
+		f.expectPods("removed", "updated", "updated")
+	})
+
+	runWithFixture(t, "keeps the order of the watch, ahead of what a handler adds", func(t *testing.T, f *fixture) {
+		f.SetLive(builders.Pod(f.jobSet, "listed", exited(1)))
+		f.Start()
+		remove(f, "watched", evicted)
+		f.add("handled", exited(2))
+		f.store.Start()
+
+		f.expectPods("listed", "watched", "handled")
+		pods := f.store.Get(f.job)
+		ct.Expect(t, "in watch order", []bool{false, true}, []bool{pods[0].InWatchOrder, pods[1].InWatchOrder})
 	})
 
 	runWithFixture(t, "omits the attempts that the previous leader has ended", func(t *testing.T, f *fixture) {
