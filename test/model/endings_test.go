@@ -70,6 +70,34 @@ func TestFalseSuccessWithoutBackoffLimit(t *testing.T) {
 	}
 }
 
+func TestFalseSuccessWithLatePodWatch(t *testing.T) {
+	failed := failedWith(trainer.FailureEvicted)
+
+	for name, tc := range map[string]struct {
+		settings settings
+		fault    string
+		// neverCached is true if the watch falls behind before the pod is created.
+		neverCached bool
+		want        result
+	}{
+		"the pod is gone":                       {fault: podEvicted, want: failed},
+		"the pod is gone, with a backoffLimit":  {settings: waitingJob, fault: podEvicted, want: restartedOnce},
+		"the pod remains, but was never cached": {fault: crashHidden, neverCached: true, want: failedWith(trainer.FailureError)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScript(t, tc.settings, tc.want, func(s *script) {
+				if tc.neverCached {
+					s.stallWatch(pods)
+				}
+				s.startTrainJob(1)
+				defer s.stallWatch(pods)()
+				s.stopWithCodeZero(s.pod(0), tc.fault)
+				time.Sleep(time.Minute)
+			})
+		})
+	}
+}
+
 func TestFalseSuccessIsCounted(t *testing.T) {
 	want := restartedOnce
 	want.counted = 1

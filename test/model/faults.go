@@ -195,7 +195,9 @@ func (c *checker) isEvidentlyInterrupted(pod *corev1.Pod) bool {
 // counted the pod. It needs the exit of the pod, and not only the start of its disruption.
 func (c *checker) isFalseSuccessObservable(f *podFault) bool {
 	pod := c.server.pod(c.server.objects[podKey(f.pod)])
-	stays := pod != nil && pod.DeletionTimestamp == nil && !c.seenPods[pod.UID].IsZero()
+	// A Job's success leads to a live read, which shows a pod that the watch has not delivered.
+	isExpected := !c.seenPods[f.pod.UID].IsZero() || isPastSyncWindow(c.seenSuccesses[f.pod.OwnerReferences[0].UID])
+	stays := pod != nil && pod.DeletionTimestamp == nil && isExpected
 	wasSeen := stays || isPastSyncWindow(f.successSeenAt)
 
 	return f.recorded || wasSeen && c.isObservable(f)
