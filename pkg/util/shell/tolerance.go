@@ -130,14 +130,12 @@ func isExitCode(expansion *syntax.ParamExp) bool {
 func stopsEarly(file *syntax.File, commands sets.Set[*syntax.CallExpr]) bool {
 	isBackground := func(statement *syntax.Stmt) bool { return statement.Background }
 	runsInBackground := runsAny(file, isBackground, commands)
-	timeoutIsInVariable := slices.ContainsFunc(findAll[*syntax.Assign](file), assignsTimeout)
+	timeouts := timeoutVariables(file)
 
 	killsByName := sets.New[*syntax.CallExpr]()
 	for _, call := range findAll[*syntax.CallExpr](file) {
 		switch {
-		case commands.Has(call) && mentions(call, "timeout"):
-			return true
-		case commands.Has(call) && timeoutIsInVariable && len(findAll[*syntax.ParamExp](call)) > 0:
+		case commands.Has(call) && mentions(call, "timeout"), commands.Has(call) && startsWithVariable(call, timeouts):
 			return true
 		case runsInBackground && mentions(call, "kill", "pkill", "killall"):
 			// Otherwise, the script kills a helper such as TensorBoard, or a leftover process.
@@ -150,19 +148,39 @@ func stopsEarly(file *syntax.File, commands sets.Set[*syntax.CallExpr]) bool {
 	return runsAny(file, isBackground, killsByName) || runsAny(file, isFunction, killsByName)
 }
 
-// assignsTimeout reports whether a variable gets a command that starts with timeout, as in
-// LIMIT="timeout 1h" or LIMIT=(timeout 1h).
-func assignsTimeout(assignment *syntax.Assign) bool {
-	value := assignment.Value
-	if assignment.Array != nil && len(assignment.Array.Elems) > 0 {
-		value = assignment.Array.Elems[0].Value
+// timeoutVariables returns the variables that hold a timeout command, as after LIMIT="timeout 1h" or
+// LIMIT=(timeout 1h).
+func timeoutVariables(file *syntax.File) sets.Set[string] {
+	names := sets.New[string]()
+	for _, assignment := range findAll[*syntax.Assign](file) {
+		value := assignment.Value
+		if assignment.Array != nil && len(assignment.Array.Elems) > 0 {
+			value = assignment.Array.Elems[0].Value
+		}
+		if assignment.Name == nil || value == nil {
+			continue
+		}
+		if first, _, _ := strings.Cut(literal(value.Parts), " "); path.Base(first) == "timeout" {
+			names.Insert(assignment.Name.Value)
+		}
 	}
-	if value == nil {
+
+	return names
+}
+
+// startsWithVariable reports whether one of the variables names the program of a command.
+func startsWithVariable(call *syntax.CallExpr, names sets.Set[string]) bool {
+	if len(call.Args) == 0 {
 		return false
 	}
-	name, _, _ := strings.Cut(literal(value.Parts), " ")
 
-	return path.Base(name) == "timeout"
+	part := call.Args[0].Parts[0]
+	if quoted, ok := part.(*syntax.DblQuoted); ok && len(quoted.Parts) > 0 {
+		part = quoted.Parts[0]
+	}
+	expansion, ok := part.(*syntax.ParamExp)
+
+	return ok && expansion.Param != nil && names.Has(expansion.Param.Value)
 }
 
 // passesOnScript reports whether one of the commands is another shell with an inline script, whose
