@@ -62,14 +62,21 @@ func (e *earlyFailures) add(entry earlyFailure) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	isSameFailure := func(other earlyFailure) bool {
-		return other.pod.UID == entry.pod.UID && !FailureHasChanged(other.pod, entry.pod)
+	if e.drained {
+		return
 	}
-	if !e.drained && !slices.ContainsFunc(e.entries, isSameFailure) {
-		entry.seen = e.clock.Now()
-		e.entries = append(e.entries, entry)
-		e.entries = slices.Delete(e.entries, 0, max(len(e.entries)-maxEarlyFailures, 0))
+
+	// A pod that failed long ago is deleted only now, so its entry must not expire yet.
+	entry.seen = e.clock.Now()
+	for i, other := range e.entries {
+		if other.pod.UID == entry.pod.UID && !FailureHasChanged(other.pod, entry.pod) {
+			e.entries[i].seen = entry.seen
+			return
+		}
 	}
+
+	e.entries = append(e.entries, entry)
+	e.entries = slices.Delete(e.entries, 0, max(len(e.entries)-maxEarlyFailures, 0))
 }
 
 // drain passes the recent pods to keep, and stops collecting. A concurrent call waits until it is done.

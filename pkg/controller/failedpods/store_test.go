@@ -269,6 +269,17 @@ func TestStart(t *testing.T) {
 		f.expectPods("removed", "updated", "updated")
 	})
 
+	runWithFixture(t, "adds an old failure whose pod has only just been removed", func(t *testing.T, f *fixture) {
+		f.Start()
+		pod := builders.Pod(f.jobSet, "p0", exited(1))
+		f.Set(pod)
+		f.Step(maxEarlyFailureAge)
+		f.Delete(pod)
+
+		f.store.Start()
+		f.expectPods("p0")
+	})
+
 	runWithFixture(t, "keeps the order of the watch, ahead of what a handler adds", func(t *testing.T, f *fixture) {
 		f.SetLive(builders.Pod(f.jobSet, "listed", exited(1)))
 		f.Start()
