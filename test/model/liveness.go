@@ -100,8 +100,11 @@ func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 
 		// A finished TrainJob keeps the Jobs that have succeeded, which include its finished steps.
 		if job.Status.CompletionTime != nil {
+			// JobSet can still restart after the deadline has suspended it. checkSucceededJobs limits the count.
 			if len(statuses) == 0 {
 				want.Succeeded = got.Succeeded
+			} else if js.Status.Restarts > 0 {
+				want.Succeeded = max(want.Succeeded, got.Succeeded)
 			}
 			if steps := job.Status.FinishedSteps; steps != nil && slices.Contains(steps.ReplicatedJobs, name) {
 				want.Succeeded = 1
