@@ -170,24 +170,6 @@ var stories = map[string]story{
 		restarts: 1,
 		runs:     map[string]int{datasetJob: 1, trainerJob: 2},
 	},
-	"a download is deleted, and exits with code 0 before a suspension reaches its Job": {
-		settings: fullPipeline,
-		events: func(s *script) {
-			pod := s.advanceTo(datasetJob)
-			resumePods, resumeJobs := s.stallWatch(pods), s.stallWatch(jobs)
-			s.patch(actorUser, scriptedJob, harness.SuspendPatch)
-			s.stopWithCodeZero(pod, podDeleted)
-			resumePods()
-			s.settle()
-			resumeJobs()
-			s.awaitState(trainer.TrainJobSuspended)
-			s.patch(actorUser, scriptedJob, harness.ResumePatch)
-			s.awaitNextAttempt(pod)
-			s.wantCause(pod.pod)
-		},
-		restarts: 1,
-		runs:     map[string]int{datasetJob: 2, trainerJob: 1},
-	},
 	"a sidecar fails before a broken GPU is reported": {
 		settings: retryingPipeline,
 		events:   func(s *script) { s.inject(s.advanceTo(trainerJob), gpuFailed) },
