@@ -12,35 +12,25 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// garbageCollectionTimeout is how long pods may run after the deletion of their Job or JobSet
-// before an event names the garbage collector.
-const garbageCollectionTimeout = time.Minute
-
 // warnOfSlowGarbageCollection records one event if pods keep running although their Job or JobSet
 // has been deleted. Only the garbage collector stops such pods, and it reports no delay. The result
 // is the time until the event is due, or zero.
 func (c *Controller) warnOfSlowGarbageCollection(o *observation) time.Duration {
 	job := uncollectedJob(o)
-	wait := o.state.collection
+	if job == nil {
+		if o.state.collection != (slowWait{}) {
+			c.state.Update(o.job, func(s *jobState) { s.collection = slowWait{} })
+		}
+		return 0
+	}
 
-	var remaining time.Duration
-	switch {
-	case job == nil:
-		wait = collectionWait{}
-	case wait.since.IsZero():
-		wait.since = o.now
-		remaining = garbageCollectionTimeout
-	case o.now.Sub(wait.since) < garbageCollectionTimeout:
-		remaining = garbageCollectionTimeout - o.now.Sub(wait.since)
-	case !wait.warned:
-		wait.warned = true
+	wait := o.state.collection
+	remaining, warn := wait.advance(o.now)
+	c.state.Update(o.job, func(s *jobState) { s.collection = wait })
+	if warn {
 		c.recorder.Eventf(o.job, corev1.EventTypeWarning, controller.EventGarbageCollectionDelayed,
 			"The pods of Job %q should have stopped a minute ago, but the Kubernetes garbage collector has not deleted them. %s",
 			job.Name, collectionHint(o.jobSet))
-	}
-
-	if wait != o.state.collection {
-		c.state.Update(o.job, func(s *jobState) { s.collection = wait })
 	}
 
 	return remaining
@@ -57,12 +47,6 @@ func collectionHint(js *jobset.JobSet) string {
 	}
 
 	return "Ask your administrator to check kube-controller-manager."
-}
-
-// collectionWait tracks a wait for the garbage collector. The zero value means that there is none.
-type collectionWait struct {
-	since  time.Time
-	warned bool
 }
 
 // uncollectedJob returns a Job that still runs a pod although it or its JobSet has been deleted, or
