@@ -215,8 +215,6 @@ func TestRecoveryOfNodeShutdownWithoutLimit(t *testing.T) {
 	restoreOnCleanup(t, func(ctx context.Context) error { return testCluster.StartNode(ctx, node) })
 	harness.Must(t, testCluster.ShutDownNode(node))
 
-	defer func() {
-	}()
 	stopped.expectResult(trainer.TrainJobFailed, "checkpoint-0.pt", "was stopped by a shutdown", "Training is incomplete")
 	if _, err := env.JobSet.JobsetV1alpha2().JobSets(stopped.namespace).Get(t.Context(), stopped.job, metav1.GetOptions{}); err != nil {
 		t.Errorf("the JobSet of the failed TrainJob is gone: %v", err)
