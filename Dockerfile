@@ -7,7 +7,7 @@
 #     --tag trainjob-controller:v0.1.0 .
 
 # Cross-compile on the build platform.
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

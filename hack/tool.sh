@@ -8,7 +8,7 @@ set -euo pipefail
 tool=${1:-}
 case $tool in
 actionlint) version=1.7.12 go_package=github.com/rhysd/actionlint/cmd/actionlint ;;
-golangci-lint) version=2.12.2 go_package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
+golangci-lint) version=2.16.0 go_package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
 helm-docs) version=1.14.2 go_package=github.com/norwoodj/helm-docs/cmd/helm-docs ;;
 mypy) version=2.3.0 go_package= ;;
 ruff) version=0.16.9 go_package= ;;
@@ -27,9 +27,8 @@ export CGO_ENABLED=0
 GOLANGCI_LINT_CACHE=$PWD/.local/golangci-lint/$(cksum <<<"$PWD" | cut -d ' ' -f 1)
 export GOLANGCI_LINT_CACHE
 
-# golangci-lint reads the standard library and the export data of the compiler, so it must support the active Go release.
-# The version above supports only Go 1.26. With a later release, compile a newer version.
-if [[ $tool == golangci-lint && $(go env GOVERSION) != go1.26* ]]; then exec go run "$go_package@v2.16.0" "$@"; fi
+# golangci-lint reads the standard library and the export data of the compiler, so compile it with the active Go release.
+if [[ $tool == golangci-lint ]]; then exec go run "$go_package@v$version" "$@"; fi
 
 prefix=${TRAINJOB_CLUSTER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/trainjob-controller}/conda/$tool-$version
 if [[ ! -x $prefix/bin/$tool ]] && client=$(command -v micromamba || command -v mamba || command -v conda); then

@@ -29,7 +29,7 @@ jobs:
         persist-credentials: false
     - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         check-latest: true
         cache: false # Do not build a release from the output of other workflows.
     - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0

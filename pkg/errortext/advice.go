@@ -29,14 +29,13 @@ var (
 func trimAdvice(log string) string {
 	for {
 		log = strings.TrimSpace(log)
-		i := strings.LastIndexByte(log, '\n')
-		line := log[i+1:]
+		earlier, line, found := strings.CutLast(log, "\n")
 		isAdvice := adviceRegexp.MatchString(line) || mpiFooterRegexp.MatchString(line)
-		if i < 0 || !isAdvice {
+		if !found || !isAdvice {
 			return log
 		}
 
-		log = log[:i]
+		log = earlier
 	}
 }
 

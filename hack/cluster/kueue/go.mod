@@ -2,7 +2,7 @@
 // This is a separate module because it needs controller-runtime and a different version of the Kubernetes libraries.
 module github.com/trainjob/controller/hack/cluster/kueue
 
-go 1.26.0
+go 1.27.0
 
 tool sigs.k8s.io/kueue/cmd/kueue
 

@@ -31,7 +31,8 @@ type User struct {
 // one key, because a tenant can create any number of ServiceAccounts.
 func (u *User) Tenant() string {
 	if strings.HasPrefix(u.Name, "system:serviceaccount:") {
-		return u.Name[:strings.LastIndex(u.Name, ":")]
+		namespace, _, _ := strings.CutLast(u.Name, ":")
+		return namespace
 	}
 	return u.Name
 }

@@ -177,7 +177,7 @@ func ensureCRDs(t *testing.T) {
 
 func installCertManagerCRDs(t *testing.T) {
 	t.Helper()
-	installModuleCRDs(t, "github.com/cert-manager/cert-manager@v1.21.2",
+	installModuleCRDs(t, "github.com/cert-manager/cert-manager@v1.22.0",
 		"deploy/crds/cert-manager.io_issuers.yaml", "deploy/crds/cert-manager.io_certificates.yaml")
 }
 
@@ -198,7 +198,7 @@ func installModuleCRDs(t *testing.T, module string, files ...string) {
 func TestMonitoringManifests(t *testing.T) {
 	t.Parallel()
 	const crds = "example/prometheus-operator-crd/monitoring.coreos.com_"
-	installModuleCRDs(t, "github.com/prometheus-operator/prometheus-operator@v0.93.0",
+	installModuleCRDs(t, "github.com/prometheus-operator/prometheus-operator@v0.96.0",
 		crds+"servicemonitors.yaml", crds+"prometheusrules.yaml")
 	env.Kubectl(t, "apply", "-f", harness.ArtifactPath("deploy", "base", "namespace.yaml"))
 	printed := env.NewShell(t).Run(t, harness.Commands(t, "admin/operations.md", "kubectl apply -k artifacts/monitoring"))

@@ -58,7 +58,7 @@ var copiedManifests = []struct{ module, path, from, to string }{
 }
 
 // kubernetesVersion must match hack/cluster/kubernetes/go.mod. TestGoModKubernetesVersion checks this.
-const kubernetesVersion = "v1.37.2"
+const kubernetesVersion = "v1.37.3"
 
 // Build builds the named binaries from source unless they are cached, and returns the cache directory. It writes
 // progress to out. Concurrent calls, including from other processes, build each binary once.

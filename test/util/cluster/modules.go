@@ -87,9 +87,9 @@ func temporaryModule(ctx context.Context, releases ...string) (string, error) {
 
 var goDirectiveRegexp = regexp.MustCompile(`(?m)^go (\S+)`)
 
-// requiredGoVersion returns the oldest Go version, such as 1.26.0, that can build both this project and the given releases.
+// requiredGoVersion returns the oldest Go version, such as 1.27.0, that can build both this project and the given releases.
 func requiredGoVersion(ctx context.Context, releases []string) (string, error) {
-	required := "1.26.0"
+	required := "1.27.0"
 	for _, release := range releases {
 		// The go command does not report a GoVersion that is newer than its own.
 		path, err := goCommand(ctx, os.TempDir(), "list", "-m", "-f", "{{.GoMod}}", release)
