@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,7 +60,7 @@ func (s *crdSchema) leafPaths(at []string) [][]string {
 		return s.Items.leafPaths(append(at, "*"))
 	}
 	for name, property := range s.Properties {
-		all = append(all, property.leafPaths(append(at[:len(at):len(at)], name))...)
+		all = append(all, property.leafPaths(append(slices.Clip(at), name))...)
 	}
 	return all
 }

@@ -72,6 +72,9 @@ func loadCRDSchema(t *testing.T, resource string) crdSchema {
 	return crdSchema{crd.Spec.Names.Kind, crd.Spec.Versions[0].Schema.OpenAPIV3Schema}
 }
 
+// isFromJobSet reports whether the rules at a path come from the JobSet schema.
+func isFromJobSet(path string) bool { return strings.HasPrefix(path, ".spec.template.spec") }
+
 // schemaTable lists the CEL rules of the CRDs and their messages.
 func schemaTable(t *testing.T) string {
 	t.Helper()
@@ -82,8 +85,8 @@ func schemaTable(t *testing.T) string {
 		kind := strings.Replace(crd.kind, "TrainingRuntime", "both runtimes", 1)
 		reported := map[string]bool{}
 		walkCELRules(crd.schema, "", func(path string, rule celRule) {
-			if strings.HasPrefix(path, ".spec.template.spec") {
-				return // These rules come from the JobSet schema.
+			if isFromJobSet(path) {
+				return
 			}
 			row := fmt.Sprintf("| %s | `%s` | %s |\n", kind, cmp.Or(strings.TrimPrefix(path+rule.fieldPath, "."), "metadata.name"), rule.message)
 			if !reported[row] {
@@ -103,7 +106,7 @@ func TestCELRuleLength(t *testing.T) {
 		rules := 0
 		walkCELRules(loadCRDSchema(t, resource).schema, "", func(path string, rule celRule) {
 			rules++
-			if len(rule.rule) > maxLength {
+			if len(rule.rule) > maxLength && !isFromJobSet(path) {
 				t.Errorf("%s%s: CEL rule is %d characters long, want at most %d: %s", resource, path, len(rule.rule), maxLength, rule.rule)
 			}
 		})

@@ -36,13 +36,13 @@ type eventEffect struct {
 }
 
 var eventEffects = map[string]eventEffect{
-	EventJobSetCreated:                        {state: trainer.TrainJobPending, reason: trainer.ReasonWaitingForPods},
-	EventResumed:                              {state: trainer.TrainJobPending, reason: trainer.ReasonWaitingForPods},
-	EventRestarted:                            {state: trainer.TrainJobPending, reason: trainer.ReasonRestarting, followsTraining: true},
-	trainer.ReasonSuspended:                   {state: trainer.TrainJobSuspended, reason: trainer.ReasonSuspended},
-	EventCompleted:                            {state: trainer.TrainJobComplete, followsTraining: true},
-	EventFailed:                               {state: trainer.TrainJobFailed, followsTraining: true},
-	trainer.ReasonDeadlineExceeded:            {state: trainer.TrainJobFailed, reason: trainer.ReasonDeadlineExceeded},
+	EventJobSetCreated:             {state: trainer.TrainJobPending, reason: trainer.ReasonWaitingForPods},
+	EventResumed:                   {state: trainer.TrainJobPending, reason: trainer.ReasonWaitingForPods},
+	EventRestarted:                 {state: trainer.TrainJobPending, reason: trainer.ReasonRestarting, followsTraining: true},
+	trainer.ReasonSuspended:        {state: trainer.TrainJobSuspended, reason: trainer.ReasonSuspended},
+	EventCompleted:                 {state: trainer.TrainJobComplete, followsTraining: true},
+	EventFailed:                    {state: trainer.TrainJobFailed, followsTraining: true},
+	trainer.ReasonDeadlineExceeded: {state: trainer.TrainJobFailed, reason: trainer.ReasonDeadlineExceeded},
 	trainer.ReasonTrainingRuntimeNotSupported: {state: trainer.TrainJobFailed, reason: trainer.ReasonTrainingRuntimeNotSupported},
 }
 

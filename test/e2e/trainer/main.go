@@ -30,8 +30,7 @@ const crashExitCode = 7
 func main() {
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Println("trainer:", err)
-		var e exitError
-		if errors.As(err, &e) {
+		if e, ok := errors.AsType[exitError](err); ok {
 			os.Exit(int(e))
 		}
 		os.Exit(1)
