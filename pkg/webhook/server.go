@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// readTimeout is short because the API server sends the whole request immediately.
-	readTimeout = 3 * time.Second
 	// idleTimeout exceeds the API server's idle timeout, so that the API server never reuses a
 	// connection that is being closed.
 	idleTimeout = 3 * time.Minute
@@ -63,23 +61,12 @@ func Serve(
 		tlsConfig.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 
+	server := s.newHTTPServer(handler)
+	server.Addr = address
+	server.TLSConfig = tlsConfig
+
 	var err error
-	s.Server, err = httpserver.Start(ctx, &http.Server{
-		Addr:           address,
-		TLSConfig:      tlsConfig,
-		ReadTimeout:    readTimeout,
-		WriteTimeout:   maxReviewTimeout,
-		IdleTimeout:    idleTimeout,
-		MaxHeaderBytes: 4 << 10,
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			// Avoid SetKeepAlivesEnabled(false): it also closes idle connections, which races with
-			// new requests.
-			if s.draining.Load() {
-				w.Header().Set("Connection", "close")
-			}
-			handler.ServeHTTP(w, r)
-		}),
-	}, httpserver.Options{ShutdownTimeout: shutdownTimeout, MaxConnections: maxConnections})
+	s.Server, err = httpserver.Start(ctx, server, httpserver.Options{ShutdownTimeout: shutdownTimeout, MaxConnections: maxConnections})
 	if err != nil {
 		return nil, err
 	}
@@ -87,6 +74,30 @@ func Serve(
 	context.AfterFunc(ctx, func() { s.drain() })
 	klog.FromContext(ctx).Info("Serving webhooks", "address", s.Address())
 	return s, nil
+}
+
+// newHTTPServer returns a server that waits for a request at least as long as the API server waits
+// for the response, because the API server does not retry a failed call.
+func (s *Server) newHTTPServer(handler http.Handler) *http.Server {
+	return &http.Server{
+		// In a burst, the API server opens more connections than it needs, and keeps the spare ones
+		// for later requests. They are idle, but net/http would start their ReadTimeout at once.
+		ReadHeaderTimeout: idleTimeout,
+		WriteTimeout:      maxReviewTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    4 << 10,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			// This fails only if the connection is closed.
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(reviewTimeout(r)))
+
+			// Avoid SetKeepAlivesEnabled(false): it also closes idle connections, which races with
+			// new requests.
+			if s.draining.Load() {
+				w.Header().Set("Connection", "close")
+			}
+			handler.ServeHTTP(w, r)
+		}),
+	}
 }
 
 // Check returns an error if the server is not ready.
