@@ -1,0 +1,62 @@
+"""Records a worker's failure that the worker cannot record itself, such as a segmentation fault.
+
+A detached process reads the worker's exit status before torchrun collects it. A parent would get that status without a race, but
+the ranks would then have different parents, and would no longer lead their process groups.
+"""
+
+import fcntl
+import os
+import select
+import signal
+import struct
+
+from trainjob_elastic import STOP_SIGNALS
+from trainjob_exit import is_error_code
+
+SYS_PIDFD_OPEN = 434  # On all architectures. conda's Python lacks os.pidfd_open.
+PIDFD_GET_INFO = 0xC040FF0B
+PIDFD_INFO_EXIT = 8
+PIDFD_INFO_FORMAT = "Q52xi"  # The mask and the exit status.
+
+
+def start_observer(hook):
+    """Must precede the first thread."""
+    import ctypes
+
+    pid = os.getpid() if os.getppid() == hook.round.torchrun else os.getppid()  # See trainjob_elastic.
+    pidfd = ctypes.CDLL(None).syscall(SYS_PIDFD_OPEN, pid, 0)
+    if pidfd < 0:
+        raise OSError("pidfd_open has failed")
+
+    child = os.fork()
+    if child == 0:
+        try:
+            # torchrun signals the process group, so a request to stop stays pending in the observer.
+            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+            if os.fork() == 0:  # The script must not find a child that it has not started.
+                os.closerange(0, 3)
+                report(hook, wait_for_status(pid, pidfd))
+        finally:
+            os._exit(0)
+    os.close(pidfd)
+    os.waitpid(child, 0)
+
+
+def wait_for_status(pid, pidfd):
+    """Before Linux 6.15, it raises an error or returns 0 if torchrun, which polls ten times a second, was faster."""
+    try:
+        with open(f"/proc/{pid}/stat", "rb", buffering=0) as stat:
+            select.select([pidfd], [], [])
+            return int(stat.read().split()[-1])
+    except OSError:
+        info = fcntl.ioctl(pidfd, PIDFD_GET_INFO, struct.pack(PIDFD_INFO_FORMAT, PIDFD_INFO_EXIT, 0))
+        return struct.unpack(PIDFD_INFO_FORMAT, info)[1]
+
+
+def report(hook, status):
+    """A crash counts even after a request to stop: torchrun sends one if a sibling fails first for the loss of this worker."""
+    number, code = os.WTERMSIG(status), os.WEXITSTATUS(status)
+    if number and number not in STOP_SIGNALS:
+        hook.record_death(f"died of signal {number} ({signal.strsignal(number)})")
+    elif is_error_code(code) and not signal.sigpending() & STOP_SIGNALS:
+        hook.record_death(f"exited with code {code}")
