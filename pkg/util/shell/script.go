@@ -22,13 +22,26 @@ const (
 
 var errTooComplex = errors.New("the script is too long or too deeply nested")
 
+// IsShell reports whether an executable is a POSIX shell.
+func IsShell(executable string) bool {
+	return slices.Contains([]string{"sh", "ash", "bash", "dash", "zsh"}, path.Base(executable))
+}
+
+// Script returns SCRIPT if a command line is a shell with an inline script, as in bash -c SCRIPT.
+// Only env can precede the shell. Otherwise, it returns "".
+func Script(args []string) string {
+	_, index := findScript(args)
+	if index > 0 && (IsShell(args[0]) || path.Base(args[0]) == "env") {
+		return args[index]
+	}
+	return ""
+}
+
 // findScript returns the base name of the first shell in a command line, and the index of its inline
 // script. Wrappers such as env and mpirun can precede the shell. The index is 0 if there is no such
 // script.
 func findScript(args []string) (shell string, index int) {
-	start := slices.IndexFunc(args, func(arg string) bool {
-		return slices.Contains([]string{"sh", "ash", "bash", "dash", "zsh"}, path.Base(arg))
-	})
+	start := slices.IndexFunc(args, IsShell)
 	if start < 0 {
 		return "", 0
 	}
