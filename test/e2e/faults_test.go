@@ -35,6 +35,7 @@ func TestDefaults(t *testing.T) {
 	skipIfRecoveryTestsDisabled(t)
 	t.Run("Torch", testTorchSurvivesDisruptions)
 	t.Run("MPI", testMPIEvictionAndCrash)
+	t.Run("LauncherOnLostNode", testLauncherOnLostNode)
 	t.Run("ElasticEvictions", testElasticEvictions)
 	t.Run("ElasticLostWorker", func(t *testing.T) { testElasticLostNode(t, 1, 0) })
 	t.Run("ElasticLostRendezvous", func(t *testing.T) { testElasticLostNode(t, 0, 1) })

@@ -3,12 +3,15 @@
 package e2e
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -27,6 +30,7 @@ func TestLauncher(t *testing.T) {
 		"Pipeline": testLauncherPipeline,
 		"Elastic":  testLauncherElastic,
 		"Conflict": testLauncherConflict,
+		"NoPython": testLauncherNoPython,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -197,4 +201,43 @@ func testLauncherConflict(t *testing.T) {
 	p.write("version.sh", "echo version 2")
 	t.Log(p.run("--workdir=results:old", "--", "sh", "version.sh").ExpectExit(1).Output())
 	expectMatches(t, p.getJob().Status.Message, `something else wrote: version\.sh\. .* an empty directory`)
+}
+
+// In testLauncherNoPython, the workers do not run the worker hook, so only torchrun knows that they have failed.
+func testLauncherNoPython(t *testing.T) {
+	p, _ := newWorkdirProject(t)
+	p.run("--nodes=1", "--", "torchrun --no-python false; echo done").ExpectExit(1, "Failed: torchrun failed: rank 0 exited with code 1", optOut)
+}
+
+// testLauncherOnLostNode disconnects the node of a TrainJob's only pod, which keeps its access to the claim.
+func testLauncherOnLostNode(t *testing.T) {
+	p, claim := newWorkdirProject(t)
+	p.run("--detach", "--workdir=results:job", "--nodes=1", "--", "while sleep 0.1; do echo $TRAINJOB_ATTEMPT >>writers; done").ExpectExit(0)
+	writers := func() string {
+		content, _ := os.ReadFile(filepath.Join(claim, "job/writers"))
+		return string(content)
+	}
+	waitForWriter := func(attempt string) {
+		harness.Eventually(t, maxDowntime, func() string {
+			if !strings.Contains(writers(), attempt) {
+				return "attempt " + attempt + " has not written anything"
+			}
+			return ""
+		})
+	}
+
+	waitForWriter("1")
+	node := p.pod(0).Spec.NodeName
+	restoreOnCleanup(t, func(ctx context.Context) error {
+		return errors.Join(testCluster.Reconnect(node), testCluster.WaitForNode(ctx, node))
+	})
+	harness.Must(t, testCluster.Disconnect(node))
+	waitForWriter("2")
+
+	time.Sleep(10 * time.Second)
+	before, after, _ := strings.Cut(writers(), "2")
+	t.Logf("Attempt 1 has written %d times, and %d more after attempt 2 had started", strings.Count(before, "1"), strings.Count(after, "1"))
+	if late := strings.Count(after, "1"); late > 30 {
+		t.Errorf("attempt 1 has written %d times after attempt 2 had started, want it to stop within three seconds", late)
+	}
 }

@@ -115,6 +115,18 @@ func TestRecoveryOfHiddenCrash(t *testing.T) {
 		r.checkCountedFailures(2)
 	})
 
+	for mode, want := range map[string]string{"segfault": "Signal 11 (SIGSEGV) at train.py:", "exit": "SystemExit: 1 at train.py:"} {
+		t.Run("ScriptFileWithoutException/"+mode, func(t *testing.T) {
+			skipIfShort(t)
+			t.Parallel()
+			r := newResults(t, "bash run.sh", withBackoffLimit(1))
+			r.writeFile("run.sh", "torchrun train.py "+mode+"\necho done\n")
+			r.submit()
+			r.expectResult(trainer.TrainJobFailed, "", want, "rank 1", optOut)
+			r.checkCountedFailures(2)
+		})
+	}
+
 	for name, tc := range map[string]struct {
 		script string
 		change func(*trainer.TrainingRuntimeSpec)
@@ -123,6 +135,11 @@ func TestRecoveryOfHiddenCrash(t *testing.T) {
 		"Tee":                    {"torchrun train.py raise 2>&1 | tee -a log", withBackoffLimit(0), []string{line, optOut}},
 		"SegmentationFault":      {"torchrun train.py segfault 2>&1 | tee -a log", withBackoffLimit(0), []string{optOut}},
 		"PlainPythonWithoutHook": {"python train.py exit | tee -a log", withoutRecovery, []string{optOut}},
+		"AfterNetworkTest": {
+			`echo 'import torch.distributed as d; d.init_process_group("gloo"); d.barrier(); d.destroy_process_group()' >/tmp/network.py
+			torchrun --master-port=29400 /tmp/network.py; torchrun train.py raise; echo "exit code $?"`,
+			withBackoffLimit(0), []string{line, optOut},
+		},
 		"WithoutBackoffLimit": {
 			"torchrun train.py raise; echo done", func(spec *trainer.TrainingRuntimeSpec) { spec.RunPolicy = nil }, []string{line, optOut},
 		},

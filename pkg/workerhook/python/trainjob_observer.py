@@ -4,14 +4,24 @@ A detached process reads the worker's exit status before torchrun collects it. A
 the ranks would then have different parents, and would no longer lead their process groups.
 """
 
+from __future__ import annotations
+
 import fcntl
 import os
 import select
 import signal
 import struct
+from typing import TYPE_CHECKING
 
 from trainjob_elastic import STOP_SIGNALS
 from trainjob_exit import is_error_code
+
+if TYPE_CHECKING:
+    from trainjob_hook import Hook
+
+# The flags that the worker sets: it was interrupted or has lost a peer, and its interpreter is shutting down without an error.
+EXCUSED = 0
+FINISHED = 1
 
 SYS_PIDFD_OPEN = 434  # On all architectures. conda's Python lacks os.pidfd_open.
 PIDFD_GET_INFO = 0xC040FF0B
@@ -19,7 +29,7 @@ PIDFD_INFO_EXIT = 8
 PIDFD_INFO_FORMAT = "Q52xi"  # The mask and the exit status.
 
 
-def start_observer(hook):
+def start_observer(hook: Hook) -> None:
     """Must precede the first thread."""
     import ctypes
 
@@ -42,7 +52,7 @@ def start_observer(hook):
     os.waitpid(child, 0)
 
 
-def wait_for_status(pid, pidfd):
+def wait_for_status(pid: int, pidfd: int) -> int:
     """Before Linux 6.15, it raises an error or returns 0 if torchrun, which polls ten times a second, was faster."""
     try:
         with open(f"/proc/{pid}/stat", "rb", buffering=0) as stat:
@@ -53,10 +63,11 @@ def wait_for_status(pid, pidfd):
         return struct.unpack(PIDFD_INFO_FORMAT, info)[1]
 
 
-def report(hook, status):
+def report(hook: Hook, status: int) -> None:
     """A crash counts even after a request to stop: torchrun sends one if a sibling fails first for the loss of this worker."""
     number, code = os.WTERMSIG(status), os.WEXITSTATUS(status)
-    if number and number not in STOP_SIGNALS:
+    # Native threads often abort while the interpreter shuts down.
+    if number and number not in STOP_SIGNALS and not hook.flags[FINISHED]:
         hook.record_death(f"died of signal {number} ({signal.strsignal(number)})")
     elif is_error_code(code) and not signal.sigpending() & STOP_SIGNALS:
         hook.record_death(f"exited with code {code}")

@@ -1,0 +1,61 @@
+"""Tests that torchrun's own failure counts under the launcher of kubectl trainjob run."""
+
+import json
+import sys
+import tarfile
+import zipapp
+
+from cluster import SOURCE
+from test_required import ShellTestCase
+
+
+class AgentTest(ShellTestCase):
+    def run_launcher(self, lines, **options):
+        archive = self.directory / "trainjob/archive"
+        archive.mkdir(parents=True)
+        zipapp.create_archive(SOURCE.parents[1] / "cli/launch/python", archive / "launcher.zip")
+        tarfile.open(archive / "code.tar.gz", "w:gz").close()
+        launcher = [sys.executable, archive / "launcher.zip", json.dumps({"id": "a", "name": "a"})]
+        self.run_script_file(lines, prefix=launcher, **options)
+
+    def test_workers_that_are_not_python(self):
+        self.run_launcher("torchrun --no-python sh -c 'exit $RANK'")
+        self.expect_result(0, kind="Exit", summary="torchrun failed: rank 1 exited with code 1", required=True)
+
+    def test_rendezvous_that_times_out(self):
+        self.run_launcher("torchrun --nnodes=2 --rdzv-conf=timeout=1 $1 succeed")
+        self.expect_result(0, kind="Exit", required=True)
+        self.assertRegex(self.pods[0].result["summary"], "^torchrun failed: .*Timed out")
+
+    def test_mistyped_option_of_the_executable(self):
+        self.run_launcher("torchru''n --nproc-per-gpu=2 $1")
+        self.expect_result(0, summary="torchrun failed: SystemExit: unrecognized arguments: --nproc-per-gpu=2", required=True)
+
+    def test_tested_result(self):
+        self.run_launcher("torchrun --no-python false || true")
+        self.assertIsNone(self.pods[0].result)
+
+    def test_successful_retry(self):
+        self.run_launcher("torchrun --no-python false; test -s $TRAINJOB_TERMINATION_LOG || exit 1; torchrun --no-python true")
+        self.assertIsNone(self.pods[0].result)
+
+    def test_stop_by_the_script(self):
+        self.run_launcher("torchrun $1 serve &\nuntil [ -e 0 ] && [ -e 1 ]; do sleep 0.1; done\nkill $!\nwait")
+        self.assertIsNone(self.pods[0].result)
+
+    def test_stop_of_workers_that_are_not_python(self):
+        self.run_launcher("torchrun --no-python sh -c 'kill 0'")
+        self.assertIsNone(self.pods[0].result)
+
+    def test_the_hook_in_the_workers_decides(self):
+        self.run_launcher("torchrun $1", script="import os; os._exit(143)")
+        self.assertIsNone(self.pods[0].result)
+
+    def test_other_processes_are_unchanged(self):
+        script = """
+            import sys
+            print("loaded", [name for name in [*sys.modules, *sys.path] if name.startswith("trainjob") or name.endswith("/hook")])
+            """
+        self.run_launcher("python $1\ntorchrun --no-python sh -c 'echo path $PYTHONPATH'", script=script, env={"PYTHONPATH": "/lib"})
+        self.assertIn("loaded []\n", self.pods[0].log)
+        self.assertIn("path /lib\n", self.pods[0].log)
