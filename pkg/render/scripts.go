@@ -21,9 +21,7 @@ func protectScripts(js *jobset.JobSet) {
 			continue
 		}
 
-		for j, argument := range main.Command {
-			main.Command[j] = protectSDKFunction(argument)
-		}
+		protectSDKFunction(main)
 
 		args := shell.AddPipefail(slices.Concat(main.Command, main.Args))
 		copy(main.Args, args[copy(main.Command, args):])

@@ -1,3 +1,3 @@
-// Package shell inspects the inline script in a container's command, as in bash -c SCRIPT, to tell
-// whether the container's exit code shows a failure of training. The script is untrusted.
+// Package shell finds the inline script in a container's command, as in bash -c SCRIPT, and keeps a
+// final tee from hiding its failure. The script is untrusted.
 package shell

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// MaxScriptBytes is Linux's limit for one argument. A longer script cannot start.
-	MaxScriptBytes = 128 << 10
+	// MaxArgumentBytes is Linux's limit for one argument: 128 KiB, less the final null byte. A container
+	// with a longer one cannot start. See MAX_ARG_STRLEN in https://man7.org/linux/man-pages/man2/execve.2.html.
+	MaxArgumentBytes = 128<<10 - 1
 	// maxStackFrames and maxTreeDepth limit the nesting of a script. The parser and syntax.Walk are
 	// recursive, and a process cannot recover from a stack overflow.
 	maxStackFrames = 2000
@@ -30,11 +31,26 @@ func IsShell(executable string) bool {
 // Script returns SCRIPT if a command line is a shell with an inline script, as in bash -c SCRIPT.
 // Only env can precede the shell. Otherwise, it returns "".
 func Script(args []string) string {
-	_, index := findScript(args)
-	if index > 0 && (IsShell(args[0]) || path.Base(args[0]) == "env") {
-		return args[index]
+	index := ScriptIndex(args)
+	if index == 0 {
+		return ""
 	}
-	return ""
+
+	for _, arg := range args[:slices.IndexFunc(args, IsShell)] {
+		belongsToEnv := path.Base(arg) == "env" || strings.HasPrefix(arg, "-") || strings.Contains(arg, "=")
+		if !belongsToEnv {
+			return ""
+		}
+	}
+
+	return args[index]
+}
+
+// ScriptIndex returns the index of the inline script in a command line, or 0 if it has none. Any
+// program, such as mpirun, can precede the shell.
+func ScriptIndex(args []string) int {
+	_, index := findScript(args)
+	return index
 }
 
 // findScript returns the base name of the first shell in a command line, and the index of its inline
@@ -69,22 +85,13 @@ func findScript(args []string) (shell string, index int) {
 // which also parse as commands.
 func unescape(arg string) string { return strings.ReplaceAll(arg, "$$", "$") }
 
-// escapedOffset converts an offset in unescape(arg) to one in arg.
-func escapedOffset(arg string, offset int) int {
-	escaped := 0
-	for range offset {
-		if strings.HasPrefix(arg[escaped:], "$$") {
-			escaped++
-		}
-		escaped++
-	}
-
-	return escaped
-}
+// ArgumentBytes returns the length of a container's argument once the kubelet has unescaped it. A
+// reference such as $(NAME) counts as it is written.
+func ArgumentBytes(arg string) int { return len(arg) - strings.Count(arg, "$$") }
 
 // parse parses a bash script.
 func parse(script string) (*syntax.File, error) {
-	if len(script) > MaxScriptBytes {
+	if len(script) > MaxArgumentBytes {
 		return nil, errTooComplex
 	}
 	file, err := syntax.NewParser().Parse(shallowReader{Reader: strings.NewReader(script)}, "")
@@ -119,12 +126,6 @@ func (r shallowReader) Read(buffer []byte) (int, error) {
 	}
 
 	return r.Reader.Read(buffer)
-}
-
-// IsValid reports whether bash can parse a script.
-func IsValid(script string) bool {
-	_, err := parse(script)
-	return err == nil
 }
 
 // findAll returns the nodes of one type in a tree, including its root.
