@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +18,10 @@ import (
 // maxVolumeClaims limits the claims that the controller creates for a TrainJob, because each costs
 // an API request per attempt.
 const maxVolumeClaims = 50
+
+// keyPrebuiltWorkload is the label or annotation with which MultiKueue links a copy to its Workload. The name
+// depends on the UID of the original TrainJob.
+const keyPrebuiltWorkload = "kueue.x-k8s.io/prebuilt-workload-name"
 
 var volumeClaimPoliciesPath = field.NewPath("spec", "template", "spec", "volumeClaimPolicies")
 
@@ -68,7 +73,11 @@ func extractVolumeClaims(js *jobset.JobSet, job *trainer.TrainJob) ([]*corev1.Pe
 	for _, policy := range js.Spec.VolumeClaimPolicies {
 		for i := range policy.Templates {
 			claim := newVolumeClaim(job, &policy.Templates[i])
-			if trainjob.DeletesClaims(policy) {
+			switch workload := multiKueueWorkload(job); {
+			case workload != "" && policy.RetentionPolicy == nil:
+				// MultiKueue deletes its copy of a TrainJob as soon as it finishes, before the user can fetch the results.
+				metav1.SetMetaDataAnnotation(&claim.ObjectMeta, trainer.AnnotationMultiKueueWorkload, workload)
+			case trainjob.DeletesClaims(policy):
 				claim.OwnerReferences = []metav1.OwnerReference{trainjob.OwnerReference(job)}
 			}
 			claims = append(claims, claim)
@@ -96,6 +105,15 @@ func extractVolumeClaims(js *jobset.JobSet, job *trainer.TrainJob) ([]*corev1.Pe
 	}
 
 	return claims, nil
+}
+
+// multiKueueWorkload returns the name of the Workload for which MultiKueue has created a TrainJob in a
+// worker cluster, or "" for any other TrainJob.
+func multiKueueWorkload(job *trainer.TrainJob) string {
+	if job.Labels[trainer.LabelMultiKueueOrigin] == "" {
+		return ""
+	}
+	return cmp.Or(job.Annotations[keyPrebuiltWorkload], job.Labels[keyPrebuiltWorkload])
 }
 
 // newVolumeClaim returns a claim without an owner. It shares memory with the template.

@@ -26,6 +26,33 @@ func TestVolumeClaims(t *testing.T) {
 			}
 		}
 	})
+	t.Run("a claim outlives MultiKueue's copy unless the runtime specifies otherwise", func(t *testing.T) {
+		const origin, workload = "kueue.x-k8s.io/multikueue-origin", "kueue.x-k8s.io/prebuilt-workload-name"
+		for name, tc := range map[string]struct {
+			labels      map[string]string
+			annotations map[string]string
+			policy      *jobset.VolumeRetentionPolicy
+			retained    bool
+		}{
+			"label":      {labels: map[string]string{origin: "m", workload: "w"}, retained: true},
+			"annotation": {labels: map[string]string{origin: "m"}, annotations: map[string]string{workload: "w"}, retained: true},
+			"no copy":    {labels: map[string]string{workload: "w"}},
+			"Delete": {
+				labels: map[string]string{origin: "m", workload: "w"},
+				policy: &jobset.VolumeRetentionPolicy{WhenDeleted: new(jobset.RetentionPolicyDelete)},
+			},
+		} {
+			job := job.DeepCopy()
+			job.Labels = tc.labels
+			job.Annotations = tc.annotations
+			runtime := loadRuntime(t, job, torchtuneRuntime)
+			runtime.Spec.Template.Spec.VolumeClaimPolicies[0].RetentionPolicy = tc.policy
+
+			if owners := mustRender(t, job, runtime).VolumeClaims[0].OwnerReferences; (len(owners) == 0) != tc.retained {
+				t.Errorf("%s: got owners %v, want retained: %t", name, owners, tc.retained)
+			}
+		}
+	})
 	t.Run("JobSet creates the claims without a backoffLimit", func(t *testing.T) {
 		runtime := loadRuntime(t, job, torchtuneRuntime)
 		runtime.Spec.RunPolicy = nil

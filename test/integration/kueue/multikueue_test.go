@@ -71,6 +71,35 @@ func TestMultiKueueDispatch(t *testing.T) {
 		worker.ReleasePods(t, namespace, "a", "")
 		waitForMirroredCondition(t, namespace, trainer.TrainJobComplete)
 	})
+	t.Run("the claim outlives the copy, and only the same TrainJob reuses it", func(t *testing.T) {
+		t.Parallel()
+		worker.ProvisionVolumes(t)
+		namespace := createMultiKueueNamespace(t, worker, harness.WithBackoffLimit(withClaim(*held.DeepCopy()), 1))
+		getClaim := func() *corev1.PersistentVolumeClaim {
+			claim, err := worker.Core.CoreV1().PersistentVolumeClaims(namespace).Get(t.Context(), "checkpoints-a", metav1.GetOptions{})
+			harness.Must(t, err)
+			return claim
+		}
+		dispatch(t, worker, namespace)
+		original := getClaim()
+
+		setWorkloadActive(t, namespace, "a", false)
+		worker.WaitForDeleted(t, namespace, "a")
+		worker.WaitForPods(t, namespace, "a", 0)
+		setWorkloadActive(t, namespace, "a", true)
+		worker.WaitForPods(t, namespace, "a", 2)
+		worker.ReleasePods(t, namespace, "a", "")
+		waitForMirroredCondition(t, namespace, trainer.TrainJobComplete)
+		worker.WaitForDeleted(t, namespace, "a")
+		if claim := getClaim(); claim.UID != original.UID || claim.DeletionTimestamp != nil || len(claim.OwnerReferences) > 0 {
+			t.Errorf("got claim %+v, want the original one without an owner", claim)
+		}
+
+		env.DeleteTrainJob(t, namespace, "a")
+		env.WaitForDeleted(t, namespace, "a")
+		createQueuedTrainJob(t, namespace, "a")
+		worker.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonVolumeClaimConflict, 2*harness.Timeout)
+	})
 	t.Run("an evicted TrainJob is dispatched again, and deleting it deletes the copy", func(t *testing.T) {
 		t.Parallel()
 		namespace := createMultiKueueNamespace(t, worker, held)
