@@ -17,7 +17,7 @@ func TestClaimOfEarlierMultiKueueCopy(t *testing.T) {
 	for workload, want := range map[string]string{"same": "Pending/WaitingForPods", "other": "Pending/VolumeClaimConflict"} {
 		runWithFixture(t, workload+" Workload", func(t *testing.T, f *fixture) {
 			f.Set(applyOptions(newClaim(), func(claim *corev1.PersistentVolumeClaim) {
-				claim.Annotations = map[string]string{trainer.AnnotationTrainJobUID: "earlier", trainer.AnnotationMultiKueueWorkload: workload}
+				claim.Annotations = map[string]string{trainer.AnnotationMultiKueueWorkload: workload}
 			}))
 			spec := claimSpec(jobset.RetentionPolicyDelete)
 			spec.Template.Spec.VolumeClaimPolicies[0].RetentionPolicy = nil
