@@ -98,6 +98,12 @@ func TestMultiKueueDispatch(t *testing.T) {
 		env.DeleteTrainJob(t, namespace, "a")
 		env.WaitForDeleted(t, namespace, "a")
 		createQueuedTrainJob(t, namespace, "a")
+		harness.Eventually(t, 2*harness.Timeout, func() string {
+			if _, err := worker.Trainer.TrainerV1alpha1().TrainJobs(namespace).Get(t.Context(), "a", metav1.GetOptions{}); err != nil {
+				return "the worker cluster has no copy: " + err.Error()
+			}
+			return ""
+		})
 		worker.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonVolumeClaimConflict, 2*harness.Timeout)
 	})
 	t.Run("an evicted TrainJob is dispatched again, and deleting it deletes the copy", func(t *testing.T) {
