@@ -163,6 +163,7 @@ class ElasticTest(TrainingTestCase):
 from torch.distributed import PrefixStore
 from torch.distributed.elastic.rendezvous.dynamic_rendezvous import DynamicRendezvousHandler as Handler
 Handler._wrap_store = lambda self, store: PrefixStore("renamed", store)
+Handler._get_store = lambda self: PrefixStore("renamed", self._store)  # Its name in 2.4.
 from torch.distributed import run
 run.main()
 """

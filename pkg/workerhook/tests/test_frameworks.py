@@ -6,7 +6,7 @@ import textwrap
 
 import yaml
 
-from cluster import SOURCE, TrainingTestCase
+from cluster import SOURCE, TrainingTestCase, has_gloo_flight_recorder
 
 DIAGNOSTICS = SOURCE.parents[2] / "test/e2e/testdata/diagnostics"
 CASES = yaml.safe_load((DIAGNOSTICS / "cases.yaml").read_text())
@@ -22,6 +22,8 @@ def build_script(case):
 
 class FrameworkTest(TrainingTestCase):
     def run_case(self, case):
+        if case.get("want", {}).get("text") == "Hang" and not has_gloo_flight_recorder():
+            self.skipTest("requires hang detection")
         shutil.copytree(DIAGNOSTICS / "project", self.directory, dirs_exist_ok=True)
         processes = case.get("processes", 2)
         command = ["sh", "-c", "exec " + case.get("command", "torchrun train.py")]
