@@ -1,31 +1,24 @@
-"""Installs the worker hook, and then restores the environment that the worker would have had without it.
-
-Under "kubectl trainjob run", each Python process loads this file until it reaches torchrun, so it imports nothing for the others.
-"""
+"""Installs the worker hook, and then restores the environment that the worker would have had without it."""
 
 import os
 import sys
 
-DIRECTORY = os.path.dirname(__file__)
 
-
-def install_hook(module):
+def install_hook():
     try:
-        __import__(module).install()
+        import trainjob_hook
+
+        trainjob_hook.install()
     except Exception as error:
         print(f"trainjob-hook: diagnostics are off: {error!r}", file=sys.stderr)
 
-    # Child processes must not load the hook.
-    paths = [path for path in os.environ.pop("PYTHONPATH").split(os.pathsep) if path != DIRECTORY]
-    if paths:
-        os.environ["PYTHONPATH"] = os.pathsep.join(paths)
 
-
-def is_torchrun():
-    if sys.argv[0] != "-m":
-        return os.path.basename(sys.argv[0]) == "torchrun"
-    with open("/proc/self/cmdline", "rb") as file:
-        return b"\0torch.distributed.run\0" in file.read()
+def restore_path():
+    """Removes this directory, which launch.py has prepended, so that child processes do not load the hook."""
+    directory, _, original = os.environ.pop("PYTHONPATH").partition(os.pathsep)
+    if original:
+        os.environ["PYTHONPATH"] = original
+    sys.path.remove(directory)
 
 
 def import_hidden_sitecustomize():
@@ -39,9 +32,6 @@ def import_hidden_sitecustomize():
         sys.modules.setdefault(__name__, this_module)  # The import that is running this module expects an entry.
 
 
-if "TRAINJOB_TORCHRUN_PID" in os.environ:
-    install_hook("trainjob_hook")
-elif is_torchrun():
-    install_hook("trainjob_agent")
-sys.path.remove(DIRECTORY)
+install_hook()
+restore_path()
 import_hidden_sitecustomize()

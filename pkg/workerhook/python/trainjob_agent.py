@@ -1,6 +1,6 @@
 """Records a failure of torchrun itself that a shell would hide, such as a rendezvous that times out.
 
-Only "kubectl trainjob run" loads this into torchrun. A pod's manifest cannot add to the PYTHONPATH of its image.
+Only "kubectl trainjob run" loads this into torchrun. A pod's manifest has no safe way to do that.
 """
 
 from __future__ import annotations

@@ -6,8 +6,10 @@ the ranks would then have different parents, and would no longer lead their proc
 
 from __future__ import annotations
 
+import contextlib
 import fcntl
 import os
+import re
 import select
 import signal
 import struct
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
 # The flags that the worker sets: it was interrupted or has lost a peer, and its interpreter is shutting down without an error.
 EXCUSED = 0
 FINISHED = 1
+
+COMMAND_LINE = b"trainjob-hook-observer"
 
 SYS_PIDFD_OPEN = 434  # On all architectures. conda's Python lacks os.pidfd_open.
 PIDFD_GET_INFO = 0xC040FF0B
@@ -45,11 +49,30 @@ def start_observer(hook: Hook) -> None:
             signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
             if os.fork() == 0:  # The script must not find a child that it has not started.
                 os.closerange(0, 3)
+                replace_command_line()
                 report(hook, wait_for_status(pid, pidfd))
         finally:
             os._exit(0)
     os.close(pidfd)
     os.waitpid(child, 0)
+
+
+def replace_command_line() -> None:
+    """Otherwise, a script that signals its worker with pkill -n -f would find the observer."""
+    import ctypes
+
+    with contextlib.suppress(OSError), open("/proc/self/stat") as stat:
+        start, end = map(int, stat.read().split()[-5:-3])  # The addresses of the arguments.
+        if start:
+            ctypes.memmove(start, COMMAND_LINE[: end - start - 1].ljust(end - start, b"\0"), end - start)
+
+
+def was_killed(pid: int) -> bool:
+    """Reports whether a process has got SIGKILL, or is gone."""
+    with contextlib.suppress(OSError), open(f"/proc/{pid}/status", errors="replace") as status:
+        pending = re.findall(r"ShdPnd:\s*(\w+)", status.read())
+        return any(int(mask, 16) >> (signal.SIGKILL - 1) & 1 for mask in pending)
+    return True
 
 
 def wait_for_status(pid: int, pidfd: int) -> int:
@@ -66,6 +89,9 @@ def wait_for_status(pid: int, pidfd: int) -> int:
 def report(hook: Hook, status: int) -> None:
     """A crash counts even after a request to stop: torchrun sends one if a sibling fails first for the loss of this worker."""
     number, code = os.WTERMSIG(status), os.WEXITSTATUS(status)
+    if number == signal.SIGKILL and was_killed(hook.round.torchrun):
+        return  # The script has killed all processes of training, as with pkill -9 -f.
+
     # Native threads often abort while the interpreter shuts down.
     if number and number not in STOP_SIGNALS and not hook.flags[FINISHED]:
         hook.record_death(f"died of signal {number} ({signal.strsignal(number)})")

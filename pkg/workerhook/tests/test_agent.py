@@ -56,6 +56,9 @@ class AgentTest(ShellTestCase):
             import sys
             print("loaded", [name for name in [*sys.modules, *sys.path] if name.startswith("trainjob") or name.endswith("/hook")])
             """
-        self.run_launcher("python $1\ntorchrun --no-python sh -c 'echo path $PYTHONPATH'", script=script, env={"PYTHONPATH": "/lib"})
-        self.assertIn("loaded []\n", self.pods[0].log)
-        self.assertIn("path /lib\n", self.pods[0].log)
+        self.run_launcher('echo "path ${PYTHONPATH-unset}"\npython $1', script=script)
+        self.assertIn("path unset\nloaded []\n", self.pods[0].log)
+
+    def test_script_that_sets_its_own_path(self):
+        self.run_launcher("PYTHONPATH=$PWD python -m torch.distributed.launch --use-env --no-python false")
+        self.expect_result(0, kind="Exit", required=True)

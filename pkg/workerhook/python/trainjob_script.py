@@ -1,0 +1,187 @@
+"""Reads a shell script far enough to know whether it tolerates the failure of a command that it has started. It runs nothing."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Container
+
+# Stands for text that only the running shell knows.
+UNKNOWN = "\0"
+
+PARENTHESES = r"\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)"
+EXPANSION = rf"[$<]{PARENTHESES}|\$\{{[^}}]*\}}|`[^`]*`"
+WORD = rf"""(?:\\.|'[^']*'|"(?:\\.|\${PARENTHESES}|\$(?!\()|[^"\\$])*"|{EXPANSION}|(?<==){PARENTHESES}|[^\s;&|()<>])+"""
+# Matches a comment or a redirection, or captures a word or an operator.
+TOKEN_PATTERN = rf"#[^\n]*|[\d&]?[<>][<>&|]*(?!\() *(?:{WORD})?|({WORD}|(?:\|\||&&|\|&?)\s*|[;&()\n])"
+HERE_DOCUMENT_PATTERN = r"""(?ms)(?<!<)<<-? *["'\\]?(\w+)["']?([^\n]*\n).*?^\t*\1$"""
+# Captures the name of a variable that is expanded as a whole, or matches any other part of a word that the shell replaces.
+VARIABLE_PATTERN = rf"\$(\w+)|\$\{{(\w+)(?:\[[@*]\])?\}}|{EXPANSION}|\$.|[*?~]"
+ASSIGNMENT_PATTERN = r"(?s)(\w+)(\+?)=(.*)"
+
+SEPARATORS = (";", "&", "\n", ")")
+OPERATORS = (*SEPARATORS, "(", "||", "&&", "|", "|&")
+GROUP_ENDS = {"{": "}", "(": ")", "do": "done"}
+# These replace themselves with the command in their arguments, so they have no process of their own.
+WRAPPERS = ("bash", "command", "env", "eval", "exec", "ionice", "nice", "nohup", "numactl", "sh", "stdbuf", "taskset", "time")
+MAX_WRAPPER_WORDS = 16
+
+
+class Command:
+    def __init__(self, words: list[str]) -> None:
+        self.words = words
+        self.precedes_handler = False
+        self.is_condition = False
+
+
+class Parser:
+    """Lists the simple commands of a script. It accepts any text."""
+
+    def __init__(self, script: str, should_expand: Callable[[str], bool]) -> None:
+        script = re.sub(HERE_DOCUMENT_PATTERN, r"\2", script.replace("\\\n", ""))
+        self.tokens = [token.strip() or "\n" for token in re.findall(TOKEN_PATTERN, script, re.DOTALL) if token][::-1]
+        self.should_expand = should_expand
+        self.variables: dict[str, str] = {}
+        self.failing = {"exit", "return", "false"}
+
+    def peek(self) -> str:
+        return self.tokens[-1] if self.tokens else ""
+
+    def take(self) -> str:
+        return self.tokens.pop() if self.tokens else ""
+
+    def fails(self, commands: list[Command]) -> bool:
+        """Reports whether a handler passes the failure on, as in || exit 1. Behind a pipe, it never sees that failure."""
+        return any(command.words[0] in self.failing and command.words[1:] != ["0"] for command in commands)
+
+    def parse_list(self, ends: Container[str] = ()) -> list[Command]:
+        """Returns the commands before one of the ends, which it does not consume."""
+        commands = []
+        while self.tokens and self.peek() not in ends:
+            if self.peek() in SEPARATORS:
+                self.take()
+            else:
+                commands += self.parse_chain()
+        return commands
+
+    def parse_chain(self) -> list[Command]:
+        pipeline = self.parse_command()
+        while self.peek() in ("|", "|&"):
+            self.take()
+            pipeline += self.parse_command()
+        if self.peek() not in ("||", "&&"):
+            return pipeline
+
+        operator = self.take()
+        rest = self.parse_chain()
+        if operator == "||" and not self.fails(rest):
+            for command in pipeline:
+                command.precedes_handler = True
+        return pipeline + rest
+
+    def parse_command(self) -> list[Command]:
+        if self.peek() in ("!", "function"):
+            self.take()
+        if self.peek() in ("if", "while", "until"):
+            return self.parse_conditional()
+        if self.peek() in GROUP_ENDS:
+            commands = self.parse_list([GROUP_ENDS[self.take()]])
+            self.take()
+            return commands
+
+        words = []
+        while self.tokens and self.peek() not in OPERATORS and self.peek() != "{":
+            words.append(self.take())
+        if len(words) == 1 and self.peek() in ("(", "{"):
+            return self.parse_function(words[0])
+        return self.expand_command(words)
+
+    def parse_conditional(self) -> list[Command]:
+        keyword = self.take()
+        is_negated = self.peek() == "!"
+        condition = self.parse_list(("then", "do"))
+        self.take()
+        body = self.parse_list(("elif", "else", "fi", "done"))
+        if self.peek() == "elif":
+            otherwise = self.parse_conditional()
+        else:
+            otherwise = self.parse_list(["fi"]) if self.peek() == "else" and self.take() else []
+            self.take()
+
+        if keyword in ("while", "until") or not self.fails(body if is_negated else otherwise):
+            for command in condition:
+                command.is_condition = True
+        return condition + body + otherwise
+
+    def parse_function(self, name: str) -> list[Command]:
+        while self.peek() in ("(", ")", "\n"):
+            self.take()
+        body = self.parse_command()
+        if self.fails([command for command in body if command.words[0] == "exit"]):
+            self.failing.add(name)
+        return body
+
+    def expand_command(self, words: list[str]) -> list[Command]:
+        """Remembers the assignments, and returns the rest of the command. A variable has the value that the script last wrote."""
+        if words[:1] == ["for"]:
+            self.variables.pop("".join(words[1:2]), None)
+        if words[:1] in (["export"], ["local"], ["readonly"]):
+            words = words[1:]
+
+        while words and (assignment := re.match(ASSIGNMENT_PATTERN, words[0])):
+            name, appends, value = assignment.groups()
+            if value.startswith("("):
+                value = re.sub(r"\s#.*", "", value[1:-1])
+            value = (self.variables.get(name, UNKNOWN) + " " if appends else "") + self.expand(value)
+            self.variables[name] = value if self.should_expand(value) and len(value) < 1 << 16 else UNKNOWN
+            words = words[1:]
+
+        expanded = self.expand(" ".join(words)).split()
+        return [Command(expanded)] if expanded else []
+
+    def expand(self, text: str) -> str:
+        return unquote(re.sub(VARIABLE_PATTERN, lambda match: self.variables.get(match[1] or match[2], UNKNOWN), text))
+
+
+def unquote(text: str) -> str:
+    return re.sub(r"""["'\\]""", "", text)
+
+
+def join_words(words: list[str]) -> str:
+    """Returns the form in which command lines are compared. It omits spaces, because an expansion can be any number of words."""
+    return "".join(" ".join([os.path.basename(words[0]), *words[1:]]).split())
+
+
+def matches(pattern: str, text: str) -> bool:
+    first, *parts = pattern.split(UNKNOWN)
+    position = len(first) if text.startswith(first) else -1
+    for part in parts[:-1]:
+        if position >= 0 and (position := text.find(part, position)) >= 0:
+            position += len(part)
+    return position >= 0 and (text[position:].endswith(parts[-1]) if parts else position == len(text))
+
+
+def match_command(command: Command, lines: list[str]) -> list[str]:
+    """Returns the forms of a command that match one of the command lines."""
+    words = command.words
+    starts = range(min(len(words), MAX_WRAPPER_WORDS) if os.path.basename(words[0]) in WRAPPERS else 1)
+    patterns = [join_words(words[start:]) for start in starts]
+    return [pattern for pattern in patterns if any(matches(pattern, line) for line in lines)]
+
+
+def is_tolerated(script: str, arguments: list[str], with_conditions: bool = True) -> bool:
+    """Reports whether a script tests the result of a process, in each command that can have started it."""
+    arguments = [unquote(argument) for argument in arguments]
+    # The kernel puts an interpreter and its option before the path of a script.
+    lines = [join_words(arguments[start:]) for start in range(min(len(arguments), 3))]
+    programs = [os.path.basename(argument) for argument in arguments[:2]]
+
+    # An assignment may not have run, so the second pass trusts only those that name the program.
+    for should_expand in (lambda _: True), (lambda value: any(program in value for program in programs)):
+        commands = {command: match_command(command, lines) for command in Parser(script, should_expand).parse_list()}
+        found = [command for command, patterns in commands.items() if "".join(patterns).strip(UNKNOWN)]
+        if not found:  # A command such as $COMMAND can be anything, but a condition such as $DEBUG is only a flag.
+            found = [command for command, patterns in commands.items() if patterns and not command.is_condition]
+        if found:
+            return all(command.precedes_handler or (with_conditions and command.is_condition) for command in found)
+    return False
