@@ -23,6 +23,7 @@
 //  1. A recorded step, which can be training, never runs again while it is valid. It is valid for the claim that it ran with,
 //     and for its snapshot unless training has finished.
 //  2. No unfinished step is skipped.
+//  3. With a backoffLimit and without an evaluator, the upload starts only after training has been recorded.
 //
 // A sidecar, or a fault that a Job has handled in a step or a side job, affects neither the counting nor the blame.
 //

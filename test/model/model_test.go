@@ -62,7 +62,7 @@ var requiredCases = []string{
 	"kept running during outage: " + outageUnreachable, "kept running during outage: " + outageUnavailable,
 	"kept running during outage: " + outageRejected,
 	"complete without backoffLimit", "failed after an interruption", "sidecar outlasts training",
-	"crash at a write", "sidecar hides a failure", "restarted after a step that cannot complete",
+	"crash at a write", "held by the gate", "sidecar hides a failure", "restarted after a step that cannot complete",
 	"skipped: " + datasetJob, "skipped: " + tokenizerJob, "skipped: " + trainerJob, "skipped despite a new snapshot: " + trainerJob,
 	"repeated for a new snapshot: " + datasetJob, "repeated for a new claim: " + datasetJob, "repeated for a new claim: " + trainerJob,
 	"recorded although a pod was removed: " + datasetJob, "recorded although a pod was removed: " + trainerJob,

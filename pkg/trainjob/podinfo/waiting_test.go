@@ -60,6 +60,14 @@ func TestGetWaitingState(t *testing.T) {
 			waiting(`reason: CreateContainerConfigError, message: secret not found`),
 			"CreateContainerConfigError | container \"node\" cannot start: secret not found | .",
 		},
+		"closed gate": {
+			waiting(`reason: CreateContainerConfigError, message: "couldn't find key TRAINJOB_TRAINING_FINISHED in ConfigMap ns/a-gate-1"`),
+			"WaitingForController | it waits for the controller to confirm that training has finished | .",
+		},
+		"another missing key": {
+			waiting(`reason: CreateContainerConfigError, message: "couldn't find key url in ConfigMap ns/a"`),
+			"CreateContainerConfigError | container \"node\" cannot start: couldn't find key url",
+		},
 		"other error": {
 			waiting(`reason: CrashLoopBackOff`),
 			"CrashLoopBackOff | container \"node\" cannot start: CrashLoopBackOff | .",

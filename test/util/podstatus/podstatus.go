@@ -65,6 +65,16 @@ func Initialize(pod *corev1.Pod, now metav1.Time) {
 	UpdateReadiness(pod, now)
 }
 
+// LackKey reports that the first container of a pod cannot start, because a ConfigMap lacks a key that it requires.
+func LackKey(pod *corev1.Pod, ref *corev1.ConfigMapKeySelector) {
+	waiting := &corev1.ContainerStateWaiting{
+		Reason:  "CreateContainerConfigError",
+		Message: "couldn't find key " + ref.Key + " in ConfigMap " + pod.Namespace + "/" + ref.Name,
+	}
+	pod.Status.Phase = corev1.PodPending
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: pod.Spec.Containers[0].Name, State: corev1.ContainerState{Waiting: waiting}}}
+}
+
 // Start makes a pod Running and ready. Its init containers succeed at once, and its sidecars keep running.
 func Start(pod *corev1.Pod, now metav1.Time) {
 	pod.Status.Phase = corev1.PodRunning
