@@ -214,7 +214,7 @@ func givenPipeline(t *testing.T, description, script string, changes ...func(*tr
 	upload := newShellJob("upload", recordUpload)
 	upload.DependsOn = []jobset.DependsOn{{Name: "node", Status: jobset.DependencyComplete}}
 
-	spec := testbed.Runtime("torch-distributed")
+	_, spec := testbed.Example("torch")
 	spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, upload)
 	spec.Template.Spec.SuccessPolicy = &jobset.SuccessPolicy{Operator: jobset.OperatorAll, TargetReplicatedJobs: []string{upload.Name}}
 	for _, change := range changes {
