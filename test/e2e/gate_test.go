@@ -89,7 +89,7 @@ func testHealthyPipelines(t *testing.T) {
 	}
 	failingOnce := func(spec *trainer.TrainingRuntimeSpec) {
 		upload := &spec.Template.Spec.ReplicatedJobs[1].Template.Spec.Template.Spec.Containers[0]
-		upload.Command[2] += "; if mkdir /shared/failed; then exit 1; fi"
+		upload.Command[2] += "; if mkdir /shared/failed 2>/dev/null; then exit 1; fi"
 	}
 
 	side := givenPipeline(t, "a pipeline with a side job", trainUntilTold, withSideJob)
