@@ -43,7 +43,10 @@ func TestStepsToGate(t *testing.T) {
 		"MPI workers that must complete":  {jobs: mpi},
 		"more steps than the status fits": {jobs: long},
 		"no backoffLimit":                 {jobs: pipeline, change: func(js *jobset.JobSet) { js.Labels = nil }},
-		"the Jobs are in another cluster": {jobs: pipeline, change: func(js *jobset.JobSet) { js.Spec.ManagedBy = new("example.com/other") }},
+		"the Jobs are in another cluster": {
+			jobs:   pipeline,
+			change: func(js *jobset.JobSet) { js.Spec.ManagedBy = new("example.com/other") },
+		},
 		"training has finished in an earlier attempt": {
 			jobs: []jobset.ReplicatedJob{job("upload")},
 			change: func(js *jobset.JobSet) {

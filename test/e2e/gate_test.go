@@ -85,7 +85,8 @@ func testGateDelay(t *testing.T) {
 
 func testHealthyPipelines(t *testing.T) {
 	withSideJob := func(spec *trainer.TrainingRuntimeSpec) {
-		spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, newShellJob("board", "trap exit TERM; sleep 3600 & wait"))
+		board := newShellJob("board", "trap exit TERM; sleep 3600 & wait")
+		spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, board)
 	}
 	failingOnce := func(spec *trainer.TrainingRuntimeSpec) {
 		upload := &spec.Template.Spec.ReplicatedJobs[1].Template.Spec.Template.Spec.Containers[0]

@@ -65,7 +65,7 @@ func TestGate(t *testing.T) {
 		f.Events()
 		ct.Expect(f.T, "finished steps", []string{"node"}, f.job().Status.FinishedSteps.ReplicatedJobs)
 	}
-	trainingHasSucceeded := builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Succeeded: 1}, jobset.ReplicatedJobStatus{Name: "upload", Active: 1})
+	trainingHasSucceeded := builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Succeeded: 1}, builders.ActiveStatus("upload"))
 
 	runWithFixture(t, "is created before the JobSet, and opens after the status has recorded training", func(_ *testing.T, f *fixture) {
 		f.createTrainJob(gatedSpec())

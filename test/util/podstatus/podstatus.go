@@ -72,7 +72,10 @@ func LackKey(pod *corev1.Pod, ref *corev1.ConfigMapKeySelector) {
 		Message: "couldn't find key " + ref.Key + " in ConfigMap " + pod.Namespace + "/" + ref.Name,
 	}
 	pod.Status.Phase = corev1.PodPending
-	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: pod.Spec.Containers[0].Name, State: corev1.ContainerState{Waiting: waiting}}}
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{
+		Name:  pod.Spec.Containers[0].Name,
+		State: corev1.ContainerState{Waiting: waiting},
+	}}
 }
 
 // Start makes a pod Running and ready. Its init containers succeed at once, and its sidecars keep running.
