@@ -7,16 +7,22 @@ from __future__ import annotations
 
 import atexit
 import os
+import sys
 import time
 
 from trainjob_elastic import STOP_SIGNALS
 from trainjob_errors import is_peer_error, summarize, uncaught_exception
-from trainjob_exit import Exit, is_error_code, watch_exit_calls
+from trainjob_exit import Exit, ExitWrapper, is_error_code
 from trainjob_output import TerminationLog, optional
 from trainjob_round import Round
 
 
 def install() -> None:
+    with optional("the report of torchrun's failure"):
+        watch_torchrun()
+
+
+def watch_torchrun() -> None:
     pid = os.getpid()
     current = Round({**os.environ, "LOCAL_WORLD_SIZE": "1"}, pid)
     if not current.has_shell:
@@ -39,7 +45,7 @@ def install() -> None:
         record(f"SystemExit: {call.code}")
 
     atexit.register(record_exception)
-    watch_exit_calls(record_exit)
+    sys.exit = ExitWrapper(sys, "exit", record_exit)  # argparse calls it for a mistyped option.
 
 
 def describe_failure(error: BaseException, current: Round) -> str | None:

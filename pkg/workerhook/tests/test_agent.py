@@ -17,6 +17,7 @@ class AgentTest(ShellTestCase):
         tarfile.open(archive / "code.tar.gz", "w:gz").close()
         launcher = [sys.executable, archive / "launcher.zip", json.dumps({"id": "a", "name": "a"})]
         self.run_script_file(lines, prefix=launcher, **options)
+        self.assertNotRegex(self.pods[0].log, r"trainjob-hook(: |\.pth)")
 
     def test_workers_that_are_not_python(self):
         self.run_launcher("torchrun --no-python sh -c 'exit $RANK'")
