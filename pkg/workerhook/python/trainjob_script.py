@@ -10,10 +10,10 @@ from collections.abc import Callable, Container
 UNKNOWN = "\0"
 
 PARENTHESES = r"\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)"
-EXPANSION = rf"[$<]{PARENTHESES}|\$\{{[^}}]*\}}|`[^`]*`"
+EXPANSION = rf"[$<>]{PARENTHESES}|\$\{{[^}}]*\}}|`[^`]*`"
 WORD = rf"""(?:\\.|'[^']*'|"(?:\\.|\${PARENTHESES}|\$(?!\()|[^"\\$])*"|{EXPANSION}|(?<==){PARENTHESES}|[^\s;&|()<>])+"""
-# Matches a comment or a redirection, or captures a word or an operator.
-TOKEN_PATTERN = rf"#[^\n]*|[\d&]?[<>][<>&|]*(?!\() *(?:{WORD})?|({WORD}|(?:\|\||&&|\|&?)\s*|[;&()\n])"
+# Matches a comment or a redirection, or captures an operator that continues on the next line, or any other token.
+TOKEN_PATTERN = rf"#[^\n]*|[\d&]?[<>][<>&|]*(?!\() *(?:{WORD})?|(\|\||&&|\|&?)(?:\s|#[^\n]*)*|({WORD}|[;&()\n])"
 HERE_DOCUMENT_PATTERN = r"""(?ms)(?<!<)<<-? *["'\\]?(\w+)["']?([^\n]*\n).*?^\t*\1$"""
 # Captures the name of a variable that is expanded as a whole, or matches any other part of a word that the shell replaces.
 VARIABLE_PATTERN = rf"\$(\w+)|\$\{{(\w+)(?:\[[@*]\])?\}}|{EXPANSION}|\$.|[*?~]"
@@ -30,6 +30,8 @@ MAX_WRAPPER_WORDS = 16
 class Command:
     def __init__(self, words: list[str]) -> None:
         self.words = words
+        self.is_followed = False  # Another command of its list replaces its exit code.
+        self.is_piped = False  # A pipe drops its exit code.
         self.precedes_handler = False
         self.is_condition = False
 
@@ -39,7 +41,8 @@ class Parser:
 
     def __init__(self, script: str, should_expand: Callable[[str], bool]) -> None:
         script = re.sub(HERE_DOCUMENT_PATTERN, r"\2", script.replace("\\\n", ""))
-        self.tokens = [token.strip() or "\n" for token in re.findall(TOKEN_PATTERN, script, re.DOTALL) if token][::-1]
+        self.tokens = [operator or other for operator, other in re.findall(TOKEN_PATTERN, script, re.DOTALL) if operator or other][::-1]
+        self.has_pipefail = "pipefail" in script
         self.should_expand = should_expand
         self.variables: dict[str, str] = {}
         self.failing = {"exit", "return", "false"}
@@ -51,23 +54,29 @@ class Parser:
         return self.tokens.pop() if self.tokens else ""
 
     def fails(self, commands: list[Command]) -> bool:
-        """Reports whether a handler passes the failure on, as in || exit 1. Behind a pipe, it never sees that failure."""
+        """Reports whether a handler passes the failure on, as in || exit 1."""
         return any(command.words[0] in self.failing and command.words[1:] != ["0"] for command in commands)
 
     def parse_list(self, ends: Container[str] = ()) -> list[Command]:
         """Returns the commands before one of the ends, which it does not consume."""
-        commands = []
+        commands: list[Command] = []
+        last: list[Command] = []
         while self.tokens and self.peek() not in ends:
             if self.peek() in SEPARATORS:
                 self.take()
-            else:
-                commands += self.parse_chain()
+                continue
+            for command in last:
+                command.is_followed = True
+            last = self.parse_chain()
+            commands += last
         return commands
 
     def parse_chain(self) -> list[Command]:
         pipeline = self.parse_command()
         while self.peek() in ("|", "|&"):
             self.take()
+            for command in pipeline:
+                command.is_piped = not self.has_pipefail
             pipeline += self.parse_command()
         if self.peek() not in ("||", "&&"):
             return pipeline
@@ -75,8 +84,10 @@ class Parser:
         operator = self.take()
         rest = self.parse_chain()
         if operator == "||" and not self.fails(rest):
+            # Behind a pipe, a handler never sees the failure, so it counts only if it would do nothing about it.
+            does_nothing = all(command.words[0] in ("true", ":", "echo") for command in rest) and bool(rest)
             for command in pipeline:
-                command.precedes_handler = True
+                command.precedes_handler |= not command.is_followed and (does_nothing or not command.is_piped)
         return pipeline + rest
 
     def parse_command(self) -> list[Command]:
@@ -110,7 +121,7 @@ class Parser:
 
         if keyword in ("while", "until") or not self.fails(body if is_negated else otherwise):
             for command in condition:
-                command.is_condition = True
+                command.is_condition |= not command.is_followed and not command.is_piped
         return condition + body + otherwise
 
     def parse_function(self, name: str) -> list[Command]:
@@ -179,9 +190,12 @@ def is_tolerated(script: str, arguments: list[str], with_conditions: bool = True
     # An assignment may not have run, so the second pass trusts only those that name the program.
     for should_expand in (lambda _: True), (lambda value: any(program in value for program in programs)):
         commands = {command: match_command(command, lines) for command in Parser(script, should_expand).parse_list()}
-        found = [command for command, patterns in commands.items() if "".join(patterns).strip(UNKNOWN)]
-        if not found:  # A command such as $COMMAND can be anything, but a condition such as $DEBUG is only a flag.
-            found = [command for command, patterns in commands.items() if patterns and not command.is_condition]
+        texts = {command: "".join(patterns).replace(UNKNOWN, "") for command, patterns in commands.items()}
+        found = [command for command, text in texts.items() if text]  # A command such as $COMMAND can be anything.
+
+        # The same is true of the arguments in torchrun $ARGS, so any other command with that program can be the right one.
+        if found and all(texts[command] in programs for command in found):
+            found += [command for command in commands if command.words[0] != "echo" and texts[found[0]] in command.words]
         if found:
             return all(command.precedes_handler or (with_conditions and command.is_condition) for command in found)
     return False
