@@ -11,7 +11,7 @@ UNKNOWN = "\0"
 
 PARENTHESES = r"\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)"
 EXPANSION = rf"[$<>]{PARENTHESES}|\$\{{[^}}]*\}}|`[^`]*`"
-WORD = rf"""(?:\\.|'[^']*'|"(?:\\.|\${PARENTHESES}|\$(?!\()|[^"\\$])*"|{EXPANSION}|(?<==){PARENTHESES}|[^\s;&|()<>])+"""
+WORD = rf"""(?:\\.|\$'(?:\\.|[^'\\])*'|'[^']*'|"(?:\\.|\${PARENTHESES}|\$(?!\()|[^"\\$])*"|{EXPANSION}|(?<==){PARENTHESES}|[^\s;&|()<>])+"""
 # Matches a comment or a redirection, or captures an operator that continues on the next line, or any other token.
 TOKEN_PATTERN = rf"#[^\n]*|[\d&]?[<>][<>&|]*(?!\() *(?:{WORD})?|(\|\||&&|\|&?)(?:\s|#[^\n]*)*|({WORD}|[;&()\n])"
 HERE_DOCUMENT_PATTERN = r"""(?ms)(?<!<)<<-? *["'\\]?(\w+)["']?([^\n]*\n).*?^\t*\1$"""
@@ -185,7 +185,7 @@ def is_tolerated(script: str, arguments: list[str], with_conditions: bool = True
     arguments = [unquote(argument) for argument in arguments]
     # The kernel puts an interpreter and its option before the path of a script.
     lines = [join_words(arguments[start:]) for start in range(min(len(arguments), 3))]
-    programs = [os.path.basename(argument) for argument in arguments[:2]]
+    programs = [os.path.basename(argument) for argument in arguments[:3] if argument and argument[0] != "-"][:2]
 
     # An assignment may not have run, so the second pass trusts only those that name the program.
     for should_expand in (lambda _: True), (lambda value: any(program in value for program in programs)):
