@@ -8,24 +8,27 @@ import os
 import pathlib
 import site
 
-MODULE = "trainjob_agent"
-# Each Python process runs this line at its start. It does nothing in other processes and, from a shared home, in other pods.
-LINE = (
-    "import os, sys; "
-    "(os.path.basename(sys.argv[0]) == 'torchrun' or {{'torch.distributed.run', 'torch.distributed.launch'}} & {{*{arguments}}}) "
-    "and '{module}' not in sys.modules and os.path.exists({directory!r} + '/{module}.py') "
-    "and (sys.path.append({directory!r}), __import__('{module}').install(), sys.path.pop())\n"
-)
+# Each Python process runs this at its start. It does nothing in other processes and, from a shared home, in other pods.
+LOADER = r"""
+is_torchrun = os.path.basename(sys.argv[0]) == "torchrun"
+if sys.argv[0] == "-m":
+    with open("/proc/self/cmdline", "rb") as file:
+        is_torchrun = {b"torch.distributed.run", b"torch.distributed.launch"} & set(file.read().split(b"\0"))
+if is_torchrun and "trainjob_agent" not in sys.modules and os.path.exists(directory + "/trainjob_agent.py"):
+    sys.path.append(directory)
+    __import__("trainjob_agent").install()
+    sys.path.remove(directory)
+"""
 
 
 def install() -> None:
     """Does nothing without the hook, or without a writable directory."""
     directory = os.path.dirname(os.environ.get("PYTHON_EXEC", ""))
-    if not os.path.exists(f"{directory}/{MODULE}.py"):
+    if not os.path.exists(f"{directory}/trainjob_agent.py"):
         return
 
     packages = pathlib.Path(site.getusersitepackages() if site.ENABLE_USER_SITE else site.getsitepackages()[0])
-    line = LINE.format(module=MODULE, directory=directory, arguments="getattr(sys, 'orig_argv', ())")  # Since Python 3.10.
+    line = f"import os, sys; exec({LOADER!r}, dict(os=os, sys=sys, directory={directory!r}))\n"
     with contextlib.suppress(OSError):
         packages.mkdir(parents=True, exist_ok=True)
         (packages / "trainjob-hook.pth").write_text(line)
