@@ -35,7 +35,7 @@ spec:
               spec:
                 initContainers:
                 - name: driver-check
-                  image: &image docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime
+                  image: &image docker.io/pytorch/pytorch:2.14.1-cuda13.0-cudnn9-runtime
                   resources: &gpus {limits: {nvidia.com/gpu: 8}}
                   terminationMessagePolicy: FallbackToLogsOnError  # Shows the last line in the status.
                   command:

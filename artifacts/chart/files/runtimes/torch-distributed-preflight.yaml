@@ -52,7 +52,7 @@ spec:
                   terminationMessagePolicy: FallbackToLogsOnError
                 containers:
                 - name: node
-                  image: docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime
+                  image: docker.io/pytorch/pytorch:2.14.1-cuda13.0-cudnn9-runtime
                   terminationMessagePolicy: FallbackToLogsOnError
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}

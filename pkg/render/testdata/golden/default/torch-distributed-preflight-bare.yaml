@@ -61,7 +61,7 @@ JobSet:
                   value: "29500"
                 - name: PYTHON_EXEC
                   value: /var/run/trainjob-hook/python
-                image: docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime
+                image: docker.io/pytorch/pytorch:2.14.1-cuda13.0-cudnn9-runtime
                 name: node
                 ports:
                 - containerPort: 29500
@@ -115,7 +115,7 @@ JobSet:
                   value: "1"
                 - name: PREFLIGHT_GPU_COUNT
                   value: "0"
-                image: docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime
+                image: docker.io/pytorch/pytorch:2.14.1-cuda13.0-cudnn9-runtime
                 name: preflight
                 resources: {}
                 terminationMessagePolicy: FallbackToLogsOnError

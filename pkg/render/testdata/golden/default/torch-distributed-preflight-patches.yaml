@@ -65,7 +65,7 @@ JobSet:
                   value: /var/run/trainjob-hook/python
                 - name: LOG_LEVEL
                   value: debug
-                image: docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime
+                image: docker.io/pytorch/pytorch:2.14.1-cuda13.0-cudnn9-runtime
                 name: node
                 ports:
                 - containerPort: 29500
@@ -127,7 +127,7 @@ JobSet:
                   value: "1"
                 - name: PREFLIGHT_GPU_COUNT
                   value: "0"
-                image: docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime
+                image: docker.io/pytorch/pytorch:2.14.1-cuda13.0-cudnn9-runtime
                 name: preflight
                 resources: {}
                 securityContext:

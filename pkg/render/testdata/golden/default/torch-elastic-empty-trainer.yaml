@@ -72,7 +72,7 @@ JobSet:
                   value: /var/run/trainjob-hook/python
                 - name: PET_RDZV_CONF
                   value: last_call_timeout=10
-                image: docker.io/pytorch/pytorch:2.13.0-cuda13.0-cudnn9-runtime
+                image: docker.io/pytorch/pytorch:2.14.1-cuda13.0-cudnn9-runtime
                 name: node
                 ports:
                 - containerPort: 29500
