@@ -83,6 +83,7 @@ func TestUpdateWithExistingErrors(t *testing.T) {
 func TestUpdateWithNewErrors(t *testing.T) {
 	const suspended = `spec: {suspend: true}`
 	patches := func(entries ...string) string { return `spec: {runtimePatches: [` + strings.Join(entries, ",") + `]}` }
+	gpuPatch := patches(patchEntry("a", "node", `{containers: [{name: node, resources: {limits: {nvidia.com/gpu: 8}}}]}`))
 	for name, c := range map[string]struct {
 		before, after string
 		layers        []string
@@ -110,11 +111,10 @@ func TestUpdateWithNewErrors(t *testing.T) {
 		"immutable patch field before the TrainJob starts": {
 			patches(patchEntry("a", "node", `{serviceAccountName: a}`)), patches(patchEntry("a", "node", `{serviceAccountName: b}`)),
 			[]string{suspended}, torch(), nil},
-		"queue label added to a TrainJob that patches resources": {`spec: {}`, queueLabel,
-			[]string{patches(patchEntry("a", "node", `{containers: [{name: node, resources: {limits: {cpu: 8}}}]}`))}, torch(),
-			[]string{"containers[0].resources", "does not count it toward quota"}},
-		"queue label added to a TrainJob with replicas that Kueue does not count": {`spec: {}`, queueLabel, nil,
-			makeRuntime(builders.PlainSpec(), withReplicas("node", 2)), []string{"spec.trainer.numNodes", "only one replica"}},
+		"queue label added to a TrainJob that Kueue miscounts": {`spec: {}`, queueLabel, []string{gpuPatch}, torch(withGPURequests),
+			[]string{"spec.runtimePatches", "request 16 nvidia.com/gpu, but Kueue would reserve 2"}},
+		"patch that Kueue miscounts added to a waiting TrainJob": {`spec: {}`, gpuPatch, []string{suspended, queueLabel}, torch(withGPURequests),
+			[]string{"spec.runtimePatches", "set both the request and the limit"}},
 		"queue label added to a Kueue-compatible TrainJob": {`spec: {}`, queueLabel, nil, torch(), nil},
 		"image changed": {
 			`spec: {trainer: {image: a, numNodes: 1}}`, `spec: {trainer: {image: b, numNodes: 1}}`, nil, torch(),

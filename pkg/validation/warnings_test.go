@@ -1,15 +1,12 @@
 package validation
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/runtimesnapshot"
-	"github.com/trainjob/controller/test/util/builders"
 )
 
 func TestConflictWarnings(t *testing.T) {
@@ -88,32 +85,6 @@ func TestConflictWarnings(t *testing.T) {
 	}
 }
 
-func TestKueueResourceWarning(t *testing.T) {
-	const queued = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
-	for name, c := range map[string]struct {
-		layers []string
-		want   string // The omitted device, or "" for no warning.
-	}{
-		"not managed by Kueue":   {[]string{`spec: {trainer: {resourcesPerNode: {limits: {cpu: 1}}}}`}, ""},
-		"no resourcesPerNode":    {[]string{queued, `spec: {trainer: {numNodes: 1}}`}, ""},
-		"no trainer":             {[]string{queued}, ""},
-		"device limit is set":    {[]string{queued, `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 1}}}}`}, ""},
-		"device request is set":  {[]string{queued, `spec: {trainer: {resourcesPerNode: {requests: {nvidia.com/gpu: 1}}}}`}, ""},
-		"device is omitted":      {[]string{queued, `spec: {trainer: {resourcesPerNode: {requests: {memory: 1Gi}}}}`}, "nvidia.com/gpu"},
-		"only memory is omitted": {[]string{queued, `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 2}}}}`}, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			review := ValidateCreate(makeTrainJob(c.layers...), torch(withLimits("nvidia.com/gpu", "4", "memory", "8Gi")))
-			switch {
-			case c.want == "":
-				expectValid(t, "create", review)
-			case len(review.Errors) > 0 || len(review.Warnings) != 1 || !strings.Contains(review.Warnings[0], "omits the runtime's "+c.want):
-				t.Errorf("got %q, want one warning about %s", messages(review), c.want)
-			}
-		})
-	}
-}
-
 // queuePatch sets the queue label on the JobSet.
 const queuePatch = `spec: {runtimePatches: [{manager: m,
 	trainingRuntimeSpec: {template: {metadata: {labels: {kueue.x-k8s.io/queue-name: q}}}}}]}`
@@ -130,53 +101,6 @@ func TestJobSetQueueWarningOnUpdate(t *testing.T) {
 	}
 
 	expectValid(t, "queued", ValidateUpdate(makeTrainJob(suspended, queueLabel), makeTrainJob(suspended, queueLabel, queuePatch), torch()))
-}
-
-func TestKueueMergeWarning(t *testing.T) {
-	const (
-		queued = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
-		limit  = `{limits: {nvidia.com/gpu: 8}}`
-		both   = `{requests: {nvidia.com/gpu: 8}, limits: {nvidia.com/gpu: 8}}`
-
-		setBoth       = "requests 8 nvidia.com/gpu, but Kueue 0.20 counts 1 toward quota; set both the request and the limit to 8"
-		changeRuntime = " toward quota; set the resources in the runtime instead"
-	)
-	launcherIsNode := func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.MPI.RunLauncherAsNode = new(true) }
-
-	for name, c := range map[string]struct {
-		runtime   *runtimesnapshot.Runtime
-		resources string
-		// want has a substring of each warning.
-		want []string
-	}{
-		"a limit above the runtime's request": {runtime: torch(withGPURequests), resources: limit, want: []string{setBoth}},
-		"a request and a limit":               {runtime: torch(withGPURequests), resources: both},
-		"the runtime's own number":            {runtime: torch(withGPURequests), resources: `{limits: {nvidia.com/gpu: 1}}`},
-		"the runtime has only a limit":        {runtime: torch(withLimits("nvidia.com/gpu", "1")), resources: limit},
-		"the runtime has no GPUs":             {runtime: torch(), resources: limit},
-		"MPI": {
-			runtime:   makeRuntime(builders.MPISpec(), launcherIsNode, withGPURequests),
-			resources: limit,
-			want:      []string{"launcher " + setBoth, "node " + setBoth},
-		},
-
-		"no mlPolicy": {runtime: torch(withoutMLPolicy), resources: both, want: []string{"counts 0" + changeRuntime}},
-		"no mlPolicy, and fewer GPUs in the runtime": {
-			runtime: torch(withoutMLPolicy, withLimits("nvidia.com/gpu", "2")), resources: limit, want: []string{"counts 2" + changeRuntime},
-		},
-		"no mlPolicy, and as many GPUs in the runtime": {runtime: torch(withoutMLPolicy, withLimits("nvidia.com/gpu", "8")), resources: limit},
-		"no mlPolicy, and no devices":                  {runtime: torch(withoutMLPolicy), resources: `{limits: {cpu: 8}}`},
-	} {
-		t.Run(name, func(t *testing.T) {
-			spec := `spec: {trainer: {resourcesPerNode: ` + c.resources + `}}`
-			expectValid(t, "without a queue", ValidateCreate(makeTrainJob(spec), c.runtime))
-
-			review := ValidateCreate(makeTrainJob(queued, spec), c.runtime)
-			if len(review.Errors) > 0 || !slices.EqualFunc(review.Warnings, c.want, strings.Contains) {
-				t.Errorf("got %q, want only warnings that contain %q", messages(review), c.want)
-			}
-		})
-	}
 }
 
 // The webhook truncates a longer warning, and the advice is at its end.

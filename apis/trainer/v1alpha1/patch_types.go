@@ -174,7 +174,7 @@ type PodSpecPatch struct {
 	SchedulerName *string `json:"schedulerName,omitempty"`
 
 	// resourceClaims lists claims to add to the pod, which containers can reference in resources.claims. If the runtime
-	// defines a claim with the same name, it is replaced. This field cannot be set on a TrainJob managed by Kueue.
+	// defines a claim with the same name, it is replaced. Kueue counts these claims since 0.21.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=32
@@ -212,7 +212,7 @@ type ContainerPatch struct {
 	VolumeMounts []corev1.VolumeMount `json:"volumeMounts,omitempty"`
 
 	// resources is merged into the container's resources, by resource name and claim name. In the training
-	// container, spec.trainer takes precedence. This field cannot be set on a TrainJob managed by Kueue.
+	// container, spec.trainer takes precedence. Kueue counts these resources since 0.21.
 	// +optional
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
 

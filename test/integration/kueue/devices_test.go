@@ -2,16 +2,22 @@ package kueue
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/version"
+	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render"
+	"github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
+	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
@@ -19,7 +25,7 @@ func withPodPatch(pod trainer.PodSpecPatch) builders.TrainJobOption {
 	return builders.Patches(builders.PodPatch("example.com/me", "node", pod))
 }
 
-// Kueue is not aware of resource claims, some runtime patch fields, or multiple replicas of the trainer's replicated job.
+// Kueue before 0.21 is not aware of some runtime patch fields, or of multiple replicas of the trainer job.
 func TestFieldsUnknownToKueue(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -39,105 +45,136 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 	if podSets := getWorkload(t, namespace, "a").Spec.PodSets; len(podSets) != 1 || podSets[0].Count != 4 {
 		t.Errorf("got pod sets %+v, want one pod set with count 4", podSets)
 	}
-
-	limits := &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("8")}}
-	for field, option := range map[string]builders.TrainJobOption{
-		"resourceClaimsPerNode": builders.Trainer(trainer.Trainer{
-			ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "gpus", ResourceClaimTemplateName: "t"}},
-		}),
-		"resourceClaims": withPodPatch(trainer.PodSpecPatch{
-			ResourceClaims: []corev1.PodResourceClaim{{Name: "gpus", ResourceClaimTemplateName: new("t")}},
-		}),
-		"resources": withPodPatch(trainer.PodSpecPatch{Containers: []trainer.ContainerPatch{{Name: "node", Resources: limits}}}),
-	} {
-		job := builders.TrainJob("b", option)
-		job.ObjectMeta, job.Spec.RuntimeRef = metav1.ObjectMeta{Name: "b"}, env.TrainJob(t, namespace, "a").Spec.RuntimeRef
-		client, dryRun := env.Trainer.TrainerV1alpha1().TrainJobs(namespace), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
-		if _, err := client.Create(t.Context(), job, dryRun); err != nil {
-			t.Errorf("failed to create a TrainJob with %s and no queue label: %v", field, err)
-		}
-		harness.WithQueueName(job)
-		if _, err := client.Create(t.Context(), job, dryRun); err == nil || !strings.Contains(err.Error(), field+": Forbidden: may not be set when Kueue") {
-			t.Errorf("got error %v, want %s to be rejected", err, field)
-		}
-	}
 	completeTrainJob(t, namespace, "a")
 }
 
-// The webhook rejects MPI TrainJobs for which Kueue would reserve too little quota.
-func TestMPIQuota(t *testing.T) {
+// The Workload covers what the pods request, or admission says why not.
+func TestReservedQuota(t *testing.T) {
 	t.Parallel()
-	gpu := &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1")}}
-	gpusOnlyInWorkers := func(spec *trainer.TrainingRuntimeSpec) {
-		spec.MLPolicy.NumNodes = new(int32(4))
-		trainjob.FindNodeContainer(&spec.Template.Spec, "node").Resources = *gpu
+	const (
+		oneGPU      = `resourcesPerNode: {limits: {nvidia.com/gpu: 1}}`
+		twoGPUNodes = `{trainer: {numNodes: 2, ` + oneGPU + `}}`
+	)
+	patch := func(pod string) string {
+		return `{runtimePatches: [{manager: example.com/me, trainingRuntimeSpec: {template: {spec: {replicatedJobs: [
+			{name: node, template: {spec: {template: {spec: ` + pod + `}}}}]}}}}]}`
 	}
+	edit := func(spec trainer.TrainingRuntimeSpec, changes ...func(*trainer.TrainingRuntimeSpec)) trainer.TrainingRuntimeSpec {
+		for _, change := range changes {
+			change(&spec)
+		}
+		return spec
+	}
+	launcherTrains := func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.MPI.RunLauncherAsNode = new(true) }
 	labelWorkers := func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.Spec.ReplicatedJobs[1].Template.Labels = spec.Template.Spec.ReplicatedJobs[0].Template.Labels
+	}
+	limits := func(spec *trainer.TrainingRuntimeSpec) {
+		podSpec(spec, "node").Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": *newQuantity(1), "memory": resource.MustParse("2Gi")}
 	}
 	fourWorkers := func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.Spec.ReplicatedJobs[1].Template.Spec.Parallelism = new(int32(4))
 	}
+	twoReplicas := func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.ReplicatedJobs[0].Replicas = 2 }
 
 	for name, tc := range map[string]struct {
-		launcherIsNode bool
-		change         func(*trainer.TrainingRuntimeSpec)
-		trainer        trainer.Trainer
-		wantErr        string
-		wantWorkers    int32
+		runtime       trainer.TrainingRuntimeSpec
+		spec, wantErr string
+		needsNewKueue bool
 	}{
-		"resources with runLauncherAsNode": {launcherIsNode: true, trainer: trainer.Trainer{ResourcesPerNode: gpu}, wantWorkers: 1},
-		"resources without runLauncherAsNode": {
-			trainer: trainer.Trainer{NumNodes: new(int32(2)), ResourcesPerNode: gpu},
-			wantErr: "spec.trainer.resourcesPerNode: Forbidden",
+		"MPI launcher that trains":    {runtime: edit(builders.MPISpec(), launcherTrains), spec: twoGPUNodes},
+		"idle MPI launcher":           {runtime: builders.MPISpec(), spec: twoGPUNodes, needsNewKueue: true},
+		"labeled MPI workers":         {runtime: edit(builders.MPISpec(), labelWorkers), spec: twoGPUNodes},
+		"MPI workers in the template": {runtime: edit(builders.MPISpec(), fourWorkers, limits), spec: `{}`},
+		"MPI workers in the TrainJob": {runtime: edit(builders.MPISpec(), limits), spec: `{trainer: {numNodes: 4}}`},
+		"MPI workers in the mlPolicy": {runtime: edit(builders.MPISpec(), limits), spec: `{}`, wantErr: "numNodes: Forbidden: the pods request"},
+		"request above the limit": {
+			runtime: edit(builders.TorchSpec(), limits), spec: `{trainer: {resourcesPerNode: {requests: {memory: 8Gi}}}}`,
+			wantErr: "set both the request and the limit",
 		},
-		"numNodes in the TrainJob": {trainer: trainer.Trainer{NumNodes: new(int32(2))}, wantWorkers: 2},
-		"numNodes in the runtime":  {wantErr: "spec.trainer.numNodes: Required"},
-		"workers in the template":  {change: fourWorkers, wantWorkers: 4},
-		"labeled workers":          {change: labelWorkers, trainer: trainer.Trainer{ResourcesPerNode: gpu}, wantWorkers: 2},
-		"launcher without GPUs":    {launcherIsNode: true, change: gpusOnlyInWorkers, wantErr: "spec.trainer.numNodes: Required"},
-		"launcher without GPUs, and numNodes in the TrainJob": {
-			launcherIsNode: true,
-			change:         gpusOnlyInWorkers,
-			trainer:        trainer.Trainer{NumNodes: new(int32(4))},
-			wantWorkers:    3,
+		"request and limit": {
+			runtime: edit(builders.TorchSpec(), limits), needsNewKueue: true,
+			spec: `{trainer: {resourcesPerNode: {requests: {memory: 8Gi}, limits: {memory: 8Gi}}}}`,
+		},
+		"resources in a patch": {
+			runtime: builders.TorchSpec(), spec: patch(`{containers: [{name: node, resources: {limits: {nvidia.com/gpu: 1}}}]}`), needsNewKueue: true,
+		},
+		"claims in a patch": {
+			runtime: builders.TorchSpec(), spec: patch(`{resourceClaims: [{name: gpus, resourceClaimTemplateName: t}]}`), needsNewKueue: true,
+		},
+		"claims per node": {
+			runtime: builders.TorchSpec(), spec: `{trainer: {resourceClaimsPerNode: [{name: gpus, resourceClaimTemplateName: t}]}}`,
+			wantErr: "resourceClaimsPerNode: Forbidden",
+		},
+		"replicas": {
+			runtime: edit(builders.PlainSpec(), twoReplicas, limits), spec: `{}`, needsNewKueue: true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			namespace, spec := env.Namespace(t), builders.MPISpec()
-			spec.MLPolicy.MPI.RunLauncherAsNode = &tc.launcherIsNode
-			if tc.change != nil {
-				tc.change(&spec)
-			}
-			hasGPUs := tc.trainer.ResourcesPerNode != nil || trainjob.FindNodeContainer(&spec.Template.Spec, "node").Resources.Limits != nil
-			env.NewNamedRuntime(t, namespace, "mpi", spec)
-			job := builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "mpi"), builders.Trainer(tc.trainer))
-			job.ObjectMeta = metav1.ObjectMeta{Name: "a"}
-			harness.WithQueueName(job)
+			namespace := env.Namespace(t)
+			runtime := env.NewRuntime(t, namespace, tc.runtime)
+			job := builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, runtime.Name), harness.WithQueueName)
+			job.Namespace, job.UID = namespace, ""
+			harness.Must(t, yaml.UnmarshalStrict([]byte(tc.spec), &job.Spec))
+
 			// Kueue's webhook rejects the TrainJob until it has cached the runtime.
+			client, warned := newWarnedClient(t)
 			harness.Eventually(t, harness.Timeout, func() string {
-				_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
+				_, err := client.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
 				if (err == nil) != (tc.wantErr == "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
 					return fmt.Sprintf("got error %v, want %q", err, tc.wantErr)
 				}
 				return ""
 			})
-			if tc.wantErr != "" {
-				return
+			if got := strings.Contains(warned.String(), "Kueue 0.21 or later is required"); tc.wantErr == "" && got != tc.needsNewKueue {
+				t.Errorf("got warnings %q, want one about Kueue's version: %t", warned, tc.needsNewKueue)
 			}
-			harness.Eventually(t, 2*harness.Timeout, func() string {
-				workload := getWorkload(t, namespace, "a")
-				if workload == nil {
-					return "the TrainJob has no Workload"
-				}
-				workers := workload.Spec.PodSets[1]
-				limits := workers.Template.Spec.Containers[0].Resources.Limits
-				if workers.Count != tc.wantWorkers || hasGPUs != (len(limits) > 0) {
-					return fmt.Sprintf("unexpected worker pod set: count %d, limits %v", workers.Count, limits)
-				}
-				return ""
-			})
+			if tc.wantErr == "" && (!tc.needsNewKueue || hasReferenceKueue()) {
+				expectWorkloadToCoverPods(t, job, runtime.Spec)
+			}
 		})
+	}
+}
+
+// hasReferenceKueue reports whether the cluster runs Kueue 0.21 or later, instead of the pinned version.
+func hasReferenceKueue() bool {
+	selected, err := version.ParseSemantic(os.Getenv(cluster.KueueEnv))
+	return err == nil && selected.AtLeast(version.MajorMinor(0, 21))
+}
+
+func expectWorkloadToCoverPods(t *testing.T, job *trainer.TrainJob, runtime trainer.TrainingRuntimeSpec) {
+	t.Helper()
+	add := func(total map[string]int64, pod *corev1.PodSpec, count int32) {
+		total["pods"] += int64(count)
+		total["claims"] += int64(count) * int64(len(pod.ResourceClaims))
+		for name, quantity := range gang.PodRequests(pod) {
+			total[string(name)] += int64(count) * quantity.Value()
+		}
+	}
+
+	objects, err := render.Render(job, render.Runtime{Spec: runtime})
+	harness.Must(t, err)
+	requested, reserved := map[string]int64{}, map[string]int64{}
+	for _, rjob := range objects.JobSet.Spec.ReplicatedJobs {
+		add(requested, &rjob.Template.Spec.Template.Spec, trainjob.PodCount(&rjob))
+	}
+
+	var created *workload
+	harness.Eventually(t, 2*harness.Timeout, func() string {
+		if created = getWorkload(t, job.Namespace, job.Name); created == nil {
+			return "the TrainJob has no Workload"
+		}
+		return ""
+	})
+	for _, set := range created.Spec.PodSets {
+		add(reserved, &set.Template.Spec, set.Count)
+	}
+
+	t.Logf("The pods request %v, and the Workload has %v", requested, reserved)
+	for name, want := range requested {
+		if reserved[name] < want {
+			t.Errorf("the Workload has too few %s", name)
+		}
 	}
 }

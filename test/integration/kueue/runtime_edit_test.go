@@ -25,17 +25,28 @@ func (w *warnings) HandleWarningHeaderWithContext(_ context.Context, _ int, _, t
 	*w = append(*w, text)
 }
 
+func (w *warnings) String() string {
+	return strings.Join(*w, "\n")
+}
+
+// newWarnedClient returns a client that collects its warnings.
+func newWarnedClient(t *testing.T) (versioned.Interface, *warnings) {
+	t.Helper()
+	got := new(warnings)
+	config := env.Cluster.RESTConfig()
+	config.WarningHandlerWithContext = got
+	client, err := versioned.NewForConfig(config)
+	harness.Must(t, err)
+	return client, got
+}
+
 // updateRuntime updates a runtime, and returns the warnings.
 func updateRuntime(t *testing.T, runtime *trainer.TrainingRuntime, options metav1.UpdateOptions) string {
 	t.Helper()
-	var got warnings
-	config := env.Cluster.RESTConfig()
-	config.WarningHandlerWithContext = &got
-	client, err := versioned.NewForConfig(config)
+	client, got := newWarnedClient(t)
+	_, err := client.TrainerV1alpha1().TrainingRuntimes(runtime.Namespace).Update(t.Context(), runtime, options)
 	harness.Must(t, err)
-	_, err = client.TrainerV1alpha1().TrainingRuntimes(runtime.Namespace).Update(t.Context(), runtime, options)
-	harness.Must(t, err)
-	return strings.Join(got, "\n")
+	return got.String()
 }
 
 func podSpec(spec *trainer.TrainingRuntimeSpec, rjob string) *corev1.PodSpec {
@@ -60,7 +71,7 @@ func waitForKueueToCompare(t *testing.T, namespace string) {
 	})
 }
 
-// An update gets a warning if and only if Kueue then requeues the TrainJob.
+// Kueue requeues no TrainJob after an update without a warning.
 func TestRuntimeEdit(t *testing.T) {
 	t.Parallel()
 	setImage := func(rjob string) func(*trainer.TrainingRuntimeSpec) {
@@ -68,7 +79,6 @@ func TestRuntimeEdit(t *testing.T) {
 			podSpec(spec, rjob).Containers[0].Image = "example.com/new:v2"
 		}
 	}
-	setNumNodes := func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.NumNodes = new(int32(3)) }
 	twoNodes := &trainer.Trainer{NumNodes: new(int32(2))}
 	withPreflight := builders.TorchSpec()
 	withPreflight.Template.Annotations = map[string]string{trainer.AnnotationPreflightInherit: "true"}
@@ -78,35 +88,44 @@ func TestRuntimeEdit(t *testing.T) {
 		spec      trainer.TrainingRuntimeSpec
 		overrides *trainer.Trainer
 		edit      func(*trainer.TrainingRuntimeSpec)
+		warns     bool
 		requeues  bool
 	}{
-		"training image": {spec: withPreflight, edit: setImage("node")},
-		"overridden fields and pod settings": {
+		"training image":     {spec: withPreflight, edit: setImage("node")},
+		"MPI launcher image": {spec: builders.MPISpec(), overrides: twoNodes, edit: setImage("launcher")},
+		"run policy": {
 			spec: builders.TorchSpec(),
-			overrides: &trainer.Trainer{
-				NumNodes:         new(int32(1)),
-				Command:          []string{"mine"},
-				ResourcesPerNode: &corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: *newQuantity(1)}},
-			},
-			edit: func(spec *trainer.TrainingRuntimeSpec) {
-				*spec = harness.WithBackoffLimit(withCPU(*spec, "200m"), 3)
-				setNumNodes(spec)
-				pod := podSpec(spec, "node")
-				pod.Containers[0].Command = []string{"new"}
-				pod.Tolerations = []corev1.Toleration{{Key: "new", Operator: corev1.TolerationOpExists}}
-			},
+			edit: func(spec *trainer.TrainingRuntimeSpec) { *spec = harness.WithBackoffLimit(*spec, 3) },
 		},
 		"environment variable": {
-			spec: builders.TorchSpec(),
+			spec: builders.TorchSpec(), warns: true, requeues: true,
 			edit: func(spec *trainer.TrainingRuntimeSpec) {
 				podSpec(spec, "node").Containers[0].Env = []corev1.EnvVar{{Name: "NEW", Value: "1"}}
 			},
-			requeues: true,
 		},
-		"number of nodes":    {spec: builders.TorchSpec(), edit: setNumNodes, requeues: true},
-		"initializer image":  {spec: builders.InitializerSpec(), edit: setImage(trainer.StepDatasetInitializer), requeues: true},
-		"MPI launcher image": {spec: builders.MPISpec(), overrides: twoNodes, edit: setImage("launcher")},
-		"MPI worker image":   {spec: builders.MPISpec(), overrides: twoNodes, edit: setImage("node"), requeues: true},
+		"number of nodes": {
+			spec: builders.TorchSpec(), warns: true, requeues: true,
+			edit: func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.NumNodes = new(int32(3)) },
+		},
+
+		// The effect of these edits depends on Kueue's version.
+		"initializer image": {spec: builders.InitializerSpec(), edit: setImage(trainer.StepDatasetInitializer), warns: true},
+		"replicas": {
+			spec: builders.TorchSpec(), warns: true,
+			edit: func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.ReplicatedJobs[0].Replicas = 2 },
+		},
+		"resources of the pod": {
+			spec: builders.TorchSpec(), warns: true,
+			edit: func(spec *trainer.TrainingRuntimeSpec) {
+				podSpec(spec, "node").Resources = &corev1.ResourceRequirements{Requests: corev1.ResourceList{"cpu": *newQuantity(1)}}
+			},
+		},
+		"claims of the pod": {
+			spec: builders.TorchSpec(), warns: true,
+			edit: func(spec *trainer.TrainingRuntimeSpec) {
+				podSpec(spec, "node").ResourceClaims = []corev1.PodResourceClaim{{Name: "gpus", ResourceClaimTemplateName: new("gpus")}}
+			},
+		},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -124,8 +143,8 @@ func TestRuntimeEdit(t *testing.T) {
 			tc.edit(&runtime.Spec)
 			for _, dryRun := range [][]string{{metav1.DryRunAll}, nil} {
 				got := updateRuntime(t, runtime, metav1.UpdateOptions{DryRun: dryRun})
-				if strings.Contains(got, "requeue 1 running TrainJob(s) ("+namespace+"/a)") != tc.requeues {
-					t.Errorf("dry run %q: got warnings %q, want a warning about the TrainJob: %t", dryRun, got, tc.requeues)
+				if strings.Contains(got, "1 TrainJob(s) ("+namespace+"/a)") != tc.warns {
+					t.Errorf("dry run %q: got warnings %q, want a warning about the TrainJob: %t", dryRun, got, tc.warns)
 				}
 			}
 
@@ -137,6 +156,8 @@ func TestRuntimeEdit(t *testing.T) {
 					}
 					return ""
 				})
+			}
+			if tc.warns {
 				return
 			}
 
@@ -212,7 +233,7 @@ func TestInitializersAddedWhileWaiting(t *testing.T) {
 	runtime.Spec = withCPU(builders.InitializerSpec(), "500m")
 	harness.Eventually(t, harness.Timeout, func() string {
 		got := updateRuntime(t, runtime, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
-		if !strings.Contains(got, "waitForPodsReady will keep evicting 1 TrainJob(s) ("+namespace+"/a)") {
+		if !strings.Contains(got, "1 TrainJob(s) ("+namespace+"/a)") {
 			return fmt.Sprintf("got warnings %q, want one about the waiting TrainJob", got)
 		}
 		return ""
