@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
@@ -143,4 +144,17 @@ func TestPluginRunExportedTrainJob(t *testing.T) {
 
 func administrator(namespace string) plugin.User {
 	return plugin.User{Kubeconfig: env.Cluster.Kubeconfig(), Namespace: namespace, Timeout: 2 * harness.Timeout}
+}
+
+// Kueue would keep the runtime's limit, and never admit a request above it.
+func TestPluginRunAboveCPULimit(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	spec := harness.WithHeldPods(builders.TorchSpec())
+	podSpec(&spec, "node").Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("250m")}
+	env.NewRuntime(t, namespace, spec)
+
+	runScript(t, namespace, "--name=a --cpu=500m --queue="+harness.KueueQueue).WaitFor("Running\n")
+	waitForRunningInPool(t, namespace, "a", "spot", 2)
 }
