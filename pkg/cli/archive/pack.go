@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"compress/gzip"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -37,6 +38,22 @@ func (d *Directory) Pack(limit int) ([]byte, error) {
 	}
 
 	return out.data.Bytes(), nil
+}
+
+// Digest identifies the files in a result of Pack. It hashes the archive after decompression, because
+// the output of compress/gzip differs between Go releases. It returns "" if code cannot be decompressed.
+func Digest(code []byte) string {
+	files, err := gzip.NewReader(bytes.NewReader(code))
+	if err != nil {
+		return ""
+	}
+
+	digest := sha256.New()
+	if _, err := io.Copy(digest, files); err != nil {
+		return ""
+	}
+
+	return fmt.Sprintf("sha256:%x", digest.Sum(nil))
 }
 
 func (d *Directory) write(out io.Writer) error {
