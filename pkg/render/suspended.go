@@ -38,14 +38,20 @@ func UpdateSuspended(live, desired *jobset.JobSet) *jobset.JobSet {
 			metav1.SetMetaDataAnnotation(&want.ObjectMeta, trainer.AnnotationTemplateGeneration, strconv.FormatInt(live.Generation, 10))
 		}
 
-		pod.Labels = want.Labels
-		pod.Annotations = want.Annotations
-		pod.Spec.NodeSelector = want.Spec.NodeSelector
-		pod.Spec.Tolerations = want.Spec.Tolerations
-		pod.Spec.SchedulingGates = want.Spec.SchedulingGates
+		copyMutableFields(pod, want)
 	}
 
 	return updated
+}
+
+// copyMutableFields copies the fields that JobSet allows to change while it is suspended. The
+// templates share memory afterward.
+func copyMutableFields(to, from *corev1.PodTemplateSpec) {
+	to.Labels = from.Labels
+	to.Annotations = from.Annotations
+	to.Spec.NodeSelector = from.Spec.NodeSelector
+	to.Spec.Tolerations = from.Spec.Tolerations
+	to.Spec.SchedulingGates = from.Spec.SchedulingGates
 }
 
 // hasRemovedEntry reports whether want is missing any entry from the mutable fields of have.

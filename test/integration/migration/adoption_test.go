@@ -553,3 +553,25 @@ func TestStatusComparesRuntimeWithTrainersSnapshot(t *testing.T) {
 	env.Kubectl(t, "patch", "trainingruntime", "mpi", "-n", f.namespace, "--type=merge", "-p", `{"spec":{"mlPolicy":{"numNodes":3}}}`)
 	expectInOutput(t, status(trainerv23.RunningMPIJobName), ", changed since the snapshot")
 }
+
+// The spec is immutable, so a TrainJob that breaks a rule for new JobSets would otherwise hold its quota forever.
+func TestResumeAdoptedWithRejectedSetting(t *testing.T) {
+	t.Parallel()
+	labelNodes(t)
+	f := newFixture(t)
+	createLegacyJob(t, f.namespace, trainerv23.QueuedJobName, trainerv23.Options{MutateFunc: func(object *unstructured.Unstructured) {
+		if object.GetKind() == "TrainJob" {
+			object.SetLabels(map[string]string{trainer.LabelKueueQueueName: "gpus"})
+			claims := []any{map[string]any{"name": "gpus", "resourceClaimTemplateName": "eight"}}
+			harness.Must(t, unstructured.SetNestedSlice(object.Object, claims, "spec", "trainer", "resourceClaimsPerNode"))
+			// The runtime has no initializer.
+			harness.Must(t, unstructured.SetNestedField(object.Object, "s3://data", "spec", "initializer", "dataset", "storageUri"))
+		}
+	}})
+	waitForJobSetSuspended(t, f.namespace, trainerv23.QueuedJobName)
+	f.uids = f.currentUIDs(t)
+
+	f.env.EnsureController(t)
+	f.expectPatchesHash(t, trainerv23.QueuedJobName)
+	f.resumeWithNodeSelector(t, trainerv23.QueuedJobName, 2)
+}
