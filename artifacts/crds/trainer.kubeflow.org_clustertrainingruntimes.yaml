@@ -7987,30 +7987,12 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .template.spec.replicatedJobs
-              message: 'a dataset or model initializer must have one replica: set
-                replicas to 1'
-              rule: '!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.all(j,
-                j.replicas == 1 || !(j.template.?metadata.labels[''trainer.kubeflow.org/trainjob-ancestor-step''].orValue("")
-                in [''dataset-initializer'', ''model-initializer'']))'
-            - fieldPath: .template.spec.replicatedJobs
               message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step=trainer,
                 except for launcher and node with MPI: remove it from the others'
               rule: '!self.?template.spec.replicatedJobs.hasValue() || [self.template.spec.replicatedJobs.filter(j,
                 j.template.?metadata.labels[''trainer.kubeflow.org/trainjob-ancestor-step''].orValue("")
                 == ''trainer'')].all(l, l.size() <= 1 || self.?mlPolicy.mpi.hasValue()
                 && l.all(j, j.name in [''launcher'', ''node'']))'
-            - fieldPath: .template.spec.replicatedJobs
-              message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step=dataset-initializer:
-                remove it from the others'
-              rule: '!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j,
-                j.template.?metadata.labels[''trainer.kubeflow.org/trainjob-ancestor-step''].orValue("")
-                == ''dataset-initializer'').size() <= 1'
-            - fieldPath: .template.spec.replicatedJobs
-              message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step=model-initializer:
-                remove it from the others'
-              rule: '!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j,
-                j.template.?metadata.labels[''trainer.kubeflow.org/trainjob-ancestor-step''].orValue("")
-                == ''model-initializer'').size() <= 1'
             - fieldPath: .template.spec.replicatedJobs
               message: the template must have at least one replicated job
               rule: has(self.template) && has(self.template.spec) && has(self.template.spec.replicatedJobs)

@@ -89,3 +89,62 @@ func TestReplicasWithoutPolicy(t *testing.T) {
 		t.Errorf("got %d nodes and parallelism %d, want 6 and 3", objects.Nodes, got)
 	}
 }
+
+func TestJAXEnvironment(t *testing.T) {
+	jax := withFramework(trainer.MLPolicySource{JAX: &trainer.JAXMLPolicySource{}})
+
+	t.Run("several replicas without a command get none", func(t *testing.T) {
+		objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: new(int32(4))})), torchRuntime(jax, withTwoReplicas))
+		if node := trainerPod(t, objects).Containers[0]; len(node.Env)+len(node.Command) > 0 {
+			t.Errorf("got the command %q and the environment %v, want neither", node.Command, node.Env)
+		}
+	})
+
+	t.Run("a TrainJob can set its own values", func(t *testing.T) {
+		own := corev1.EnvVar{Name: "JAX_COORDINATOR_ADDRESS", Value: "elsewhere:1234"}
+		objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{Env: []corev1.EnvVar{own}})), torchRuntime(jax))
+		if env := trainerPod(t, objects).Containers[0].Env; len(env) != 3 || env[2] != own {
+			t.Errorf("got the environment %v, want two injected variables and %v", env, own)
+		}
+	})
+}
+
+func TestSeveralInitializers(t *testing.T) {
+	runtime := runtimeWithInitializers()
+	rjobs := runtime.Spec.Template.Spec.ReplicatedJobs
+	rjobs[0].Replicas = 2
+	rjobs[1] = replicatedJob("mirror", trainer.StepDatasetInitializer, trainer.StepDatasetInitializer)
+
+	objects := mustRender(t, trainJob(func(spec *trainer.TrainJobSpec) {
+		spec.Initializer = &trainer.Initializer{Dataset: &trainer.DatasetInitializer{StorageURI: new("s3://data")}}
+	}), runtime)
+	for i, replicas := range []int32{2, 1} {
+		rjob := &objects.JobSet.Spec.ReplicatedJobs[i]
+		if env := getPodSpec(rjob).Containers[0].Env; rjob.Replicas != replicas || len(env) != 1 || env[0].Value != "s3://data" {
+			t.Errorf("got %d replicas of %s with the environment %v, want %d with STORAGE_URI", rjob.Replicas, rjob.Name, env, replicas)
+		}
+	}
+}
+
+func TestCompletionMode(t *testing.T) {
+	nonIndexed := func(spec *trainer.TrainingRuntimeSpec) {
+		for i := range spec.Template.Spec.ReplicatedJobs {
+			spec.Template.Spec.ReplicatedJobs[i].Template.Spec.CompletionMode = new(batchv1.NonIndexedCompletion)
+		}
+	}
+
+	for name, tc := range map[string]struct {
+		runtime Runtime
+		want    batchv1.CompletionMode
+	}{
+		"PyTorch":      {torchRuntime(nonIndexed), batchv1.IndexedCompletion},
+		"MPI":          {mpiRuntime(nonIndexed), batchv1.IndexedCompletion},
+		"no framework": {torchRuntime(withoutPolicy, nonIndexed), batchv1.NonIndexedCompletion},
+	} {
+		for _, rjob := range mustRender(t, trainJob(), tc.runtime).JobSet.Spec.ReplicatedJobs {
+			if got := *rjob.Template.Spec.CompletionMode; got != tc.want {
+				t.Errorf("%s: got completion mode %s for %s, want %s", name, got, rjob.Name, tc.want)
+			}
+		}
+	}
+}

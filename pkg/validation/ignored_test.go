@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -32,6 +33,12 @@ func withVolcanoQueue(queue string) specChange {
 func withTrainerEnv(name string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
 		getPodSpec(spec, "node").Containers[0].Env = []corev1.EnvVar{{Name: name, Value: "1"}}
+	}
+}
+
+func withCompletionMode(mode batchv1.CompletionMode) specChange {
+	return func(spec *trainer.TrainingRuntimeSpec) {
+		getReplicatedJob(spec, "node").Template.Spec.CompletionMode = &mode
 	}
 }
 

@@ -47,25 +47,16 @@ func annotationSource(key string) *corev1.EnvVarSource {
 	return &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: fmt.Sprintf("metadata.annotations['%s']", key)}}
 }
 
-// validatePodHostnames rejects templates whose pods cannot resolve each other. Indexes and host
-// names require an Indexed Job with DNS hostnames.
+// validatePodHostnames rejects templates whose pods cannot resolve each other.
 func validatePodHostnames(in Input) field.ErrorList {
-	var errs field.ErrorList
-	template := field.NewPath("spec", "template", "spec")
-	if mode := in.TrainerJob.Template.Spec.CompletionMode; mode != nil && *mode != batchv1.IndexedCompletion {
-		errs = append(errs, field.Invalid(
-			template.Child("replicatedJobs").Key(in.TrainerJob.Name).Child("template", "spec", "completionMode"), *mode,
-			"must be Indexed or unset, because the completion index identifies the pod"))
-	}
-
 	network := in.Spec.Network
 	disablesHostnames := network != nil && !ptr.Deref(network.EnableDNSHostnames, true)
 	if in.Nodes > 1 && disablesHostnames {
-		errs = append(errs, field.Invalid(template.Child("network", "enableDNSHostnames"), false, fmt.Sprintf(
-			"must be true or unset, because the %d training pods resolve each other by host name", in.Nodes)))
+		return field.ErrorList{field.Invalid(field.NewPath("spec", "template", "spec", "network", "enableDNSHostnames"), false, fmt.Sprintf(
+			"must be true or unset, because the %d training pods resolve each other by host name", in.Nodes))}
 	}
 
-	return errs
+	return nil
 }
 
 // buildRendezvous returns an Output that only adds environment variables and the rendezvous port to

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -117,8 +116,6 @@ func TestFrameworkHostNameRequirement(t *testing.T) {
 	}{
 		"with DNS hostnames disabled": {func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: new(false)} },
 			"spec.template.spec.network.enableDNSHostnames"},
-		"with NonIndexed completion mode": {func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = new(batchv1.NonIndexedCompletion) },
-			"spec.template.spec.replicatedJobs[node].template.spec.completionMode"},
 	}
 	for policy, makeInput := range policies {
 		for name, tc := range cases {

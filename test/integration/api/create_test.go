@@ -244,14 +244,9 @@ var runtimeRules = map[string]rule{
 		templateWithPodSpec(`containers: [{name: node, image: "n:1", livenessProbe: {tcpSocket: {port: 2147483648}}}]`), "tcpSocket.port"},
 	"numNodes must fit in int32": {
 		`spec: {mlPolicy: {numNodes: 2147483647}}`, `spec: {mlPolicy: {numNodes: 2147483648}}`, "mlPolicy.numNodes"},
-	"only initializers must have one replica": {
-		templateWithJobs([3]string{"a", "trainer", "2"}, [3]string{"b", "other", "2"}),
-		templateWithJobs([3]string{"a", "dataset-initializer", "2"}), "must have one replica"},
-	"initializer must have one replica": {
-		templateWithJobs([3]string{"a", "trainer", "1"}, [3]string{"b", "model-initializer", "1"}),
-		templateWithJobs([3]string{"a", "trainer", "1"}, [3]string{"b", "model-initializer", "2"}), "must have one replica"},
-	"at most one trainer": {
-		templateWithJobs([3]string{"a", "trainer", "1"}, [3]string{"b", "dataset-initializer", "1"}),
+	"at most one trainer, but any number of initializers and replicas": {
+		templateWithJobs([3]string{"a", "trainer", "2"}, [3]string{"b", "dataset-initializer", "2"}, [3]string{"c", "dataset-initializer", "1"},
+			[3]string{"d", "model-initializer", "2"}, [3]string{"e", "model-initializer", "1"}),
 		templateWithJobs([3]string{"a", "trainer", "1"}, [3]string{"b", "trainer", "1"}), "only one replicatedJob can have the label"},
 	"only MPI can label its launcher and workers": {
 		withMPI(templateWithJobs([3]string{"node", "trainer", "1"}, [3]string{"launcher", "trainer", "1"})),
@@ -259,14 +254,6 @@ var runtimeRules = map[string]rule{
 	"MPI cannot label another pair": {
 		withMPI(templateWithJobs([3]string{"launcher", "trainer", "1"}, [3]string{"node", "trainer", "1"})),
 		withMPI(templateWithJobs([3]string{"launcher", "trainer", "1"}, [3]string{"b", "trainer", "1"})), "only one replicatedJob can have the label"},
-	"at most one dataset initializer": {
-		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "dataset-initializer", "1"}, [3]string{"b", "model-initializer", "1"}),
-		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "dataset-initializer", "1"}, [3]string{"b", "dataset-initializer", "1"}),
-		"trainjob-ancestor-step=dataset-initializer"},
-	"at most one model initializer": {
-		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "dataset-initializer", "1"}, [3]string{"b", "model-initializer", "1"}),
-		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "model-initializer", "1"}, [3]string{"b", "model-initializer", "1"}),
-		"trainjob-ancestor-step=model-initializer"},
 	"replicatedJobs must not be empty": {
 		``, `spec: {template: {spec: {replicatedJobs: []}}}`, "spec.template.spec.replicatedJobs: Invalid value"},
 	"mlPolicy without a template is invalid": {
