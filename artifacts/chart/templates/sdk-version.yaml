@@ -6,7 +6,7 @@ metadata:
   namespace: kubeflow-system
   {{- include "trainjob-controller.metadata" (dict "root" .) | nindent 2 }}
 data:
-  kubeflow_trainer_version: v2.3.0
+  kubeflow_trainer_version: v2.4.0
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -159,7 +159,7 @@ func TestSDKVersionConfigMap(t *testing.T) {
 		if err != nil {
 			return err.Error()
 		}
-		if got := public.Data["kubeflow_trainer_version"]; got != "v2.3.0" {
+		if got := public.Data["kubeflow_trainer_version"]; got != "v2.4.0" {
 			return "unexpected version " + got
 		}
 		return ""

@@ -13,17 +13,9 @@ import (
 
 const removedFieldsHeading = "Check for removed fields"
 
-// TestRemovedFieldsCheck uses its own API server, whose CRDs accept the fields of every Trainer release.
-func TestRemovedFieldsCheck(t *testing.T) {
-	t.Parallel()
-	old, err := harness.StartWithoutCRDs(t.Context(), cluster.APIServerOnly())
-	harness.Must(t, err)
-	t.Cleanup(func() { harness.Must(t, old.Stop()) })
-	shell := old.NewShell(t)
-
-	var crds strings.Builder
-	for kind, scope := range map[string]string{"TrainJob": "Namespaced", "TrainingRuntime": "Namespaced", "ClusterTrainingRuntime": "Cluster"} {
-		fmt.Fprintf(&crds, `---
+// schemalessCRD returns a CRD in Trainer's API group that accepts any fields.
+func schemalessCRD(kind, scope string) string {
+	return fmt.Sprintf(`---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: %[1]ss.trainer.kubeflow.org}
@@ -34,6 +26,19 @@ spec:
   versions:
   - {name: v1alpha1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}
 `, strings.ToLower(kind), kind, scope)
+}
+
+// TestRemovedFieldsCheck uses its own API server, whose CRDs accept the fields of every Trainer release.
+func TestRemovedFieldsCheck(t *testing.T) {
+	t.Parallel()
+	old, err := harness.StartWithoutCRDs(t.Context(), cluster.APIServerOnly())
+	harness.Must(t, err)
+	t.Cleanup(func() { harness.Must(t, old.Stop()) })
+	shell := old.NewShell(t)
+
+	var crds strings.Builder
+	for kind, scope := range map[string]string{"TrainJob": "Namespaced", "TrainingRuntime": "Namespaced", "ClusterTrainingRuntime": "Cluster"} {
+		crds.WriteString(schemalessCRD(kind, scope))
 	}
 	shell.Write(t, "crds.yaml", crds.String())
 	shell.Run(t, "kubectl create -f crds.yaml")
@@ -63,9 +68,14 @@ spec:
 		return ""
 	})
 
-	first := harness.Guide(t, "admin/migration.md")[0]
-	if first.Heading != removedFieldsHeading {
-		t.Fatalf("the guide's first commands are in section %q, want %q", first.Heading, removedFieldsHeading)
+	// Only Trainer v2.4 has that CRD.
+	if output := shell.Run(t, harness.Guide(t, "admin/migration.md")[0].Blocks[0]); output != "" {
+		t.Errorf("got output %q from the check for OptimizationJobs, want none", output)
+	}
+
+	section := harness.Guide(t, "admin/migration.md")[1]
+	if section.Heading != removedFieldsHeading {
+		t.Fatalf("the guide's second section with commands is %q, want %q", section.Heading, removedFieldsHeading)
 	}
 	want := `TrainJob default/annotations sets spec.annotations
 TrainJob default/labels sets spec.labels
@@ -74,7 +84,7 @@ TrainJob default/queued sets spec.podTemplateOverrides
 ClusterTrainingRuntime two sets numProcPerNode: 2
 TrainingRuntime default/cpu sets numProcPerNode: cpu
 `
-	if diff := cmp.Diff(want, shell.Run(t, strings.Join(first.Blocks, ""))); diff != "" {
+	if diff := cmp.Diff(want, shell.Run(t, strings.Join(section.Blocks, ""))); diff != "" {
 		t.Errorf("unexpected output (-want +got):\n%s", diff)
 	}
 }

@@ -1,4 +1,4 @@
-// Package sdk emulates version 0.5 of the Kubeflow SDK for tests. It sends the same requests as TrainerClient
+// Package sdk emulates version 0.6 of the Kubeflow SDK for tests. It sends the same requests as TrainerClient
 // and interprets the responses in the same way, so tests can verify the results that SDK users get. It returns
 // an error where the SDK would raise an exception.
 //

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: trainjob-controller
 data:
-  kubeflow_trainer_version: v2.3.0
+  kubeflow_trainer_version: v2.4.0
 ---
 # The SDK reads the ConfigMap with the user's credentials.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -13,10 +13,10 @@ import (
 	"github.com/trainjob/controller/test/util/trainerv23"
 )
 
-const resumeCheckHeading = "Check that your TrainJobs can resume"
+const rejectedSettingsHeading = "Check for rejected settings"
 
-// TestResumeCheck uses its own API server, because the check reads all namespaces.
-func TestResumeCheck(t *testing.T) {
+// TestRejectedSettingsCheck uses its own API server, because the check reads all namespaces.
+func TestRejectedSettingsCheck(t *testing.T) {
 	t.Parallel()
 	old, err := harness.Start(t.Context(), cluster.APIServerOnly())
 	harness.Must(t, err)
@@ -34,9 +34,9 @@ func TestResumeCheck(t *testing.T) {
 
 	shell := old.NewShell(t)
 	shell.AddPlugin(t)
-	section := harness.Guide(t, "admin/migration.md")[1]
-	if section.Heading != resumeCheckHeading {
-		t.Fatalf("got the second section %q, want the check to precede every change", section.Heading)
+	section := harness.Guide(t, "admin/migration.md")[2]
+	if section.Heading != rejectedSettingsHeading {
+		t.Fatalf("got the third section %q, want the check to precede every change", section.Heading)
 	}
 	// An interactive shell continues after an error.
 	check := func(setUp string) string {
@@ -77,7 +77,7 @@ func TestResumeCheck(t *testing.T) {
 	old.Kubectl(t, "create", "clusterrole", "reader", "--verb=get,list", "--resource=trainjobs,trainingruntimes,clustertrainingruntimes")
 	old.Kubectl(t, "create", "clusterrolebinding", "reader", "--clusterrole=reader", "--user=reader")
 	harness.Eventually(t, harness.Timeout, func() string {
-		if output := check(`kubectl() { command kubectl "$@" --as=reader; }`); !strings.Contains(output, "old-snapshot cannot resume") {
+		if output := check(`kubectl() { command kubectl "$@" --as=reader; }`); !strings.Contains(output, "old-snapshot cannot get a new JobSet") {
 			return "got output " + output
 		}
 		return ""
@@ -90,15 +90,15 @@ func TestResumeCheck(t *testing.T) {
 	expectStranded(t, check(""), namespace, "no-snapshot", "old-snapshot")
 }
 
-// expectStranded checks which TrainJobs of a namespace cannot resume, according to the output of the check.
+// expectStranded checks which TrainJobs of a namespace cannot get a new JobSet, according to the output of the check.
 func expectStranded(t *testing.T, output, namespace string, want ...string) {
 	t.Helper()
 	var got []string
-	for _, match := range regexp.MustCompile(`(?m)^`+namespace+`/(\S+) cannot resume`).FindAllStringSubmatch(output, -1) {
+	for _, match := range regexp.MustCompile(`(?m)^`+namespace+`/(\S+) cannot get a new JobSet`).FindAllStringSubmatch(output, -1) {
 		got = append(got, match[1])
 	}
 
 	if diff := cmp.Diff(want, got); diff != "" || strings.Contains(output, "None found") {
-		t.Errorf("unexpected TrainJobs that cannot resume (-want +got):\n%s\noutput:\n%s", diff, output)
+		t.Errorf("unexpected TrainJobs that cannot get a new JobSet (-want +got):\n%s\noutput:\n%s", diff, output)
 	}
 }
