@@ -98,7 +98,11 @@ func mutablePatches(patches []trainer.RuntimePatch) []trainer.RuntimePatch {
 				rjob.Template.Metadata = nil
 			}
 			if pod := podSpecPatch(&rjob); pod != nil {
-				*pod = trainer.PodSpecPatch{NodeSelector: pod.NodeSelector, Tolerations: pod.Tolerations, SchedulingGates: pod.SchedulingGates}
+				*pod = trainer.PodSpecPatch{
+					NodeSelector:    pod.NodeSelector,
+					Tolerations:     pod.Tolerations,
+					SchedulingGates: pod.SchedulingGates,
+				}
 			}
 		}
 		mutable = append(mutable, *patch)

@@ -245,8 +245,9 @@ var runtimeRules = map[string]rule{
 	"numNodes must fit in int32": {
 		`spec: {mlPolicy: {numNodes: 2147483647}}`, `spec: {mlPolicy: {numNodes: 2147483648}}`, "mlPolicy.numNodes"},
 	"at most one trainer, but any number of initializers and replicas": {
-		templateWithJobs([3]string{"a", "trainer", "2"}, [3]string{"b", "dataset-initializer", "2"}, [3]string{"c", "dataset-initializer", "1"},
-			[3]string{"d", "model-initializer", "2"}, [3]string{"e", "model-initializer", "1"}),
+		templateWithJobs([3]string{"a", "trainer", "2"}, [3]string{"b", "dataset-initializer", "2"},
+			[3]string{"c", "dataset-initializer", "1"}, [3]string{"d", "model-initializer", "2"},
+			[3]string{"e", "model-initializer", "1"}),
 		templateWithJobs([3]string{"a", "trainer", "1"}, [3]string{"b", "trainer", "1"}), "only one replicatedJob can have the label"},
 	"only MPI can label its launcher and workers": {
 		withMPI(templateWithJobs([3]string{"node", "trainer", "1"}, [3]string{"launcher", "trainer", "1"})),

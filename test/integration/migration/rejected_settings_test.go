@@ -77,7 +77,8 @@ func TestRejectedSettingsCheck(t *testing.T) {
 	old.Kubectl(t, "create", "clusterrole", "reader", "--verb=get,list", "--resource=trainjobs,trainingruntimes,clustertrainingruntimes")
 	old.Kubectl(t, "create", "clusterrolebinding", "reader", "--clusterrole=reader", "--user=reader")
 	harness.Eventually(t, harness.Timeout, func() string {
-		if output := check(`kubectl() { command kubectl "$@" --as=reader; }`); !strings.Contains(output, "old-snapshot cannot get a new JobSet") {
+		output := check(`kubectl() { command kubectl "$@" --as=reader; }`)
+		if !strings.Contains(output, "old-snapshot cannot get a new JobSet") {
 			return "got output " + output
 		}
 		return ""

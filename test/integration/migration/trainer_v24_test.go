@@ -32,7 +32,8 @@ func (f fixture) createOptimizationJobs(t *testing.T, shell harness.Shell) {
 		"complete": `{conditions: [{type: Created, status: "True"}, {type: Complete, status: "True"}]}`,
 		"failed":   `{conditions: [{type: Failed, status: "True"}]}`,
 	} {
-		objects += fmt.Sprintf("---\napiVersion: trainer.kubeflow.org/v1alpha1\nkind: OptimizationJob\nmetadata: {name: %s}\nstatus: %s\n", name, status)
+		const format = "---\napiVersion: trainer.kubeflow.org/v1alpha1\nkind: OptimizationJob\nmetadata: {name: %s}\nstatus: %s\n"
+		objects += fmt.Sprintf(format, name, status)
 	}
 	shell.Write(t, "optimization.yaml", objects)
 	harness.Eventually(t, harness.Timeout, func() string { // A new CRD takes effect asynchronously.
