@@ -83,10 +83,12 @@ type Summary struct {
 	LastUpdateTime time.Time `json:"-"`
 	// Initializing is true while a Running TrainJob runs its initializers, which counts as queue time.
 	Initializing bool `json:"-"`
-	// Uncertain is true if Restarts, QueueSeconds and RunSeconds are estimates. Either an external
-	// runtime's TrainJob changed its state unobserved, or the TrainJob disappeared before its final
-	// status was observed. State is then the outcome that its events report, or timeline.StateUnknown.
+	// Uncertain is true if Restarts, QueueSeconds and RunSeconds can be too low. The summary is stale,
+	// or an external runtime's TrainJob changed its state unobserved, or the TrainJob disappeared before its
+	// final status was observed. State is then the outcome that its final event reports, or timeline.StateUnknown.
 	Uncertain bool `json:"uncertain,omitempty"`
+	// StaleSince is when the server stopped watching an active TrainJob, if it has not resumed. It is not stored.
+	StaleSince time.Time `json:"staleSince,omitzero"`
 
 	// Deleted is the time at which the deletion was observed. It is zero while the TrainJob exists.
 	Deleted        time.Time      `json:"deleted,omitzero"`
@@ -134,9 +136,12 @@ type Record struct {
 	Events          []corev1.Event  `json:"events,omitempty"`
 	Logs            []Log           `json:"logs,omitempty"`
 	ProgressHistory []ProgressPoint `json:"progressHistory,omitempty"`
+	// Gaps holds the times at which no server was watching the active TrainJob, oldest first. It omits
+	// the gap that StaleSince begins.
+	Gaps []timeline.Gap `json:"gaps,omitempty"`
 	// GPUHours is the GPU time of the recorded pods. It is not stored: AdvanceTo computes it.
 	GPUHours float64 `json:"gpuHours,omitempty"`
-	// GPUHoursUncertain is true if a pod is missing from the record, or its end was not observed.
+	// GPUHoursUncertain is true if a pod, or the end of one, can be missing from the record.
 	GPUHoursUncertain bool `json:"gpuHoursUncertain,omitempty"`
 	// LogsHidden is true if Logs was removed because the user does not have permission to get pods/log.
 	LogsHidden bool `json:"logsHidden,omitempty"`
@@ -215,6 +220,8 @@ type Query struct {
 	Ascending bool
 	// Now is the current time, used to compute the queue time and run time of active TrainJobs.
 	Now time.Time
+	// StaleSince is passed to Summary.MarkStale.
+	StaleSince time.Time
 	// Limit is the maximum number of TrainJobs to return. Zero selects the default.
 	Limit int
 	// Cursor is the pagination token from Page.Next or Page.Previous. It is empty for the first page.
@@ -246,4 +253,6 @@ type Reader interface {
 	Namespaces(ctx context.Context) ([]string, error)
 	// Runtimes returns the sorted runtime names of all stored TrainJobs.
 	Runtimes(ctx context.Context) ([]string, error)
+	// WatchedUntil returns the last time at which a server was watching the cluster, or zero.
+	WatchedUntil(ctx context.Context) (time.Time, error)
 }

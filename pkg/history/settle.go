@@ -5,9 +5,10 @@ import (
 	"slices"
 	"time"
 
-	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // EndedUnobserved reports whether the TrainJob disappeared before its final status was observed.
@@ -16,32 +17,27 @@ func (r *Record) EndedUnobserved() bool {
 	return r.Uncertain && r.DeletionReason != DeletionReasonNone && !deletionWasObserved && !trainjob.IsFinished(r.TrainJob)
 }
 
-// life returns the TrainJob and its transitions, continued from its events if its end was not observed.
-func (r *Record) life() (*trainer.TrainJob, []Transition) {
-	if !r.EndedUnobserved() {
-		return r.TrainJob, r.Transitions
-	}
-
-	job, replayed := timeline.Replay(r.TrainJob, r.Events, r.Deleted)
-	return job, slices.Concat(r.Transitions, replayed)
-}
-
 // Settle updates the summary from the events and transitions. It is idempotent.
 //
 // The events of a TrainJob that disappeared unobserved report its outcome. Tenants can write events,
 // so they never override an outcome that was observed.
 func (r *Record) Settle() {
 	if r.EndedUnobserved() {
-		job, _ := r.life()
-		replayed := NewSummary(job)
-		replayed.MarkDeleted(r.Deleted, DeletionReasonUnknown)
-		r.State = replayed.State
-		r.Reason = replayed.Reason
-		r.Message = replayed.Message
-		r.Restarts = replayed.Restarts
-		r.Finished = replayed.Finished
-		r.QueueSeconds = replayed.QueueSeconds
-		r.RunSeconds = replayed.RunSeconds
+		observed := NewSummary(r.TrainJob)
+		observed.AdvanceTo(r.LastUpdateTime)
+		r.Restarts = observed.Restarts
+		r.QueueSeconds = observed.QueueSeconds
+		r.RunSeconds = observed.RunSeconds
+
+		if outcome, found := timeline.FinalEvent(r.TrainJob, r.Events); found {
+			if outcome.Time.After(r.Deleted) {
+				outcome.Time = r.Deleted
+			}
+			r.State = outcome.State
+			r.Reason = outcome.Reason
+			r.Message = textutil.TruncateMiddle(redact.Sanitize(outcome.Message))
+			r.Finished = trainjob.LatestTime(outcome.Time, timeline.LastActivity(r.TrainJob))
+		}
 	}
 
 	for _, e := range timeline.Occurrences(r.TrainJob, r.Events) {
@@ -55,49 +51,23 @@ func (r *Record) Settle() {
 
 	// The status of an external runtime has no totals, so only the transitions reveal a suspension.
 	if trainjob.UsesExternalRuntime(r.TrainJob) {
-		queue, run := r.Timeline(cmp.Or(r.LastUpdateTime, timeline.LastActivity(r.TrainJob))).TrainJob.Durations()
+		row := r.Timeline(cmp.Or(r.LastUpdateTime, timeline.LastActivity(r.TrainJob))).TrainJob
+		queue, run := row.Durations()
 		r.QueueSeconds = int64(queue.Seconds())
 		r.RunSeconds = int64(run.Seconds())
-		r.Uncertain = r.Uncertain || r.lacksTransitions()
+		r.Uncertain = r.Uncertain || row.Total(timeline.PhaseUnobserved) > 0
 	}
-}
-
-// lacksTransitions reports whether the TrainJob has been in a state that its transitions omit.
-func (r *Record) lacksTransitions() bool {
-	for i := 1; i < len(r.Transitions); i++ {
-		before, after := r.Transitions[i-1], r.Transitions[i]
-		returned := before.State == after.State && before.Reason == after.Reason && before.Message == after.Message
-		wasWaiting := before.State == trainer.TrainJobPending || before.State == trainer.TrainJobSuspended
-		completedWithoutRunning := wasWaiting && after.State == trainer.TrainJobComplete
-		if returned || completedWithoutRunning {
-			return true
-		}
-	}
-
-	// A TrainJob that was created suspended is resumed when it starts.
-	resumed := r.TrainJob.Status.ResumeTime
-	if !r.TrainJob.Status.FirstStartTime.Before(resumed) {
-		return false
-	}
-
-	// The last resume ends a suspension, so both must be among the transitions.
-	for i := 1; i < len(r.Transitions); i++ {
-		if r.Transitions[i-1].State == trainer.TrainJobSuspended && r.Transitions[i].Time.Sub(resumed.Time).Abs() <= time.Second {
-			return false
-		}
-	}
-
-	return true
 }
 
 // AdvanceTo updates the queue time, the run time and the GPU-hours to their values at the given time.
 func (r *Record) AdvanceTo(now time.Time) {
-	if r.EndedUnobserved() {
-		r.Settle() // An earlier version did not settle its records.
-	}
 	r.Summary.AdvanceTo(now)
 
-	o := r.Objects(now)
-	r.GPUHours = timeline.GPUHours(o, r.EndTime(now))
-	r.GPUHoursUncertain = o.TrainJob.Status.Resources.GPUsPerNode > 0 && r.lacksPodTimes(now)
+	// Pods can come and go during any gap, as when an elastic TrainJob scales up and down again.
+	t := r.Timeline(now)
+	lacksPods := len(r.Pods) >= MaxObjects || slices.ContainsFunc(t.Attempts, func(a timeline.Attempt) bool { return len(a.Rows) == 0 })
+	isIncomplete := r.Uncertain || len(r.Gaps) > 0 || lacksPods || t.IsIncomplete()
+	mayHaveGPUs := r.TrainJob.Status.Resources.GPUsPerNode > 0 || r.Runtime == "" // Only a placeholder has no runtime.
+	r.GPUHours = t.GPUHours
+	r.GPUHoursUncertain = mayHaveGPUs && isIncomplete
 }

@@ -87,6 +87,7 @@ func newFixtureWithStore(t *testing.T, s *store.Store) *fixture {
 		ConfigMaps: kube.Core().V1().ConfigMaps(),
 		Jobs:       kube.Batch().V1().Jobs(),
 		Pods:       kube.Core().V1().Pods(),
+		Watches:    NewWatches(f.clock),
 	}
 	f.namespaces = informers.Namespaces.Informer()
 	f.liveNamespaces = map[string]*corev1.Namespace{}

@@ -42,12 +42,15 @@ type world struct {
 	steady *fixture
 	flaky  *fixture
 	isDown bool
+	// upSince is when the flaky server last started.
+	upSince time.Time
 	// outageRate is the probability that the flaky server stops or starts between two steps.
 	outageRate float64
 }
 
 func newWorld(t *testing.T, seed uint64, steady, flaky *fixture) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), now: builders.Epoch, steady: steady.restart(), flaky: flaky.restart()}
+	w.upSince = w.now
 	w.job = builders.TrainJob(fmt.Sprintf("life-%d", seed))
 	w.job.Status.Resources = trainer.ResourcesStatus{NumNodes: new(int32(2)), GPUsPerNode: 8}
 	w.job.Status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: w.job.CreationTimestamp}
@@ -83,10 +86,11 @@ func (w *world) setDown(down bool) {
 	w.isDown = down
 	w.story = append(w.story, fmt.Sprintf("(down: %t)", down))
 	if down {
-		w.flaky.mustFlush()
+		w.flaky.mustRecordWatched(w.upSince, w.now)
 		return
 	}
 
+	w.upSince = w.now
 	w.flaky = w.flaky.restart()
 	w.flaky.clock.SetTime(w.now)
 	if !w.isGone {
@@ -275,6 +279,7 @@ func (w *world) live() (eventsRemain bool) {
 	w.wait()
 	w.setDown(false)
 	w.now = w.now.Add(1000 * time.Hour)
+	w.flaky.mustRecordWatched(w.upSince, w.now)
 
 	return w.events != nil
 }
@@ -290,22 +295,34 @@ func (w *world) record(f *fixture) *history.Record {
 	listed := r.Summary
 	listed.AdvanceTo(w.now)
 	r.AdvanceTo(w.now)
-	queue, run := r.Timeline(w.now).TrainJob.Durations()
-	for _, s := range []history.Summary{listed, r.Summary} {
-		if s.QueueSeconds != int64(queue.Seconds()) || s.RunSeconds != int64(run.Seconds()) || s.State != r.State {
-			w.t.Errorf("the spans add up to %v queued and %v running, but the summary is %+v\n%q", queue, run, s, w.story)
-		}
+	if listed.QueueSeconds != r.QueueSeconds || listed.RunSeconds != r.RunSeconds {
+		w.t.Errorf("the list has %+v, but the record has %+v\n%q", listed, r.Summary, w.story)
+	}
+
+	row := r.Timeline(w.now).TrainJob
+	queue, run := row.Durations()
+	addsUp := r.QueueSeconds == int64(queue.Seconds()) && r.RunSeconds == int64(run.Seconds())
+	if !addsUp && row.Total(timeline.PhaseUnobserved) == 0 {
+		w.t.Errorf("the spans add up to %v queued and %v running, but the summary is %+v\n%q", queue, run, r.Summary, w.story)
 	}
 
 	return r
 }
 
+// happened reports whether a span is within a span of the complete record with the same phase.
+func (w *world) happened(span timeline.Span, complete *history.Record) bool {
+	return slices.ContainsFunc(complete.Timeline(w.now).TrainJob.Spans, func(s timeline.Span) bool {
+		// Only the transition after a failure shows whether the time for which the pods stop is part of a restart.
+		isStopping := span.Phase == timeline.PhaseRestarting && s.Phase == timeline.PhaseRunning && s.End.Time.Equal(complete.Finished)
+		return (s.Phase == span.Phase || isStopping) && !span.Start.Before(&s.Start) && !s.End.Before(&span.End)
+	})
+}
+
 func TestRandomOutages(t *testing.T) {
 	steady := newFixture(t)
-	flaky := newFixture(t)
 	seen := map[string]int{}
 	for seed := range uint64(150) {
-		w := newWorld(t, seed, steady, flaky)
+		w := newWorld(t, seed, steady, newFixture(t)) // The lives overlap in time, and gaps apply to a whole database.
 		eventsRemain := w.live()
 		want, got := w.record(w.steady), w.record(w.flaky)
 		check := func(ok bool, format string, args ...any) {
@@ -315,7 +332,7 @@ func TestRandomOutages(t *testing.T) {
 			}
 		}
 
-		check(!want.Uncertain && !want.GPUHoursUncertain && !want.Timeline(w.now).HasEstimates(), "a server that stayed up has estimates")
+		check(!want.Uncertain && !want.GPUHoursUncertain && !want.Timeline(w.now).IsIncomplete(), "a server that stayed up has gaps")
 		isRestart := func(s timeline.Span) bool { return s.Phase == timeline.PhaseRestarting }
 		check(slices.ContainsFunc(want.Timeline(w.now).TrainJob.Spans, isRestart) == (want.Restarts > 0), "the timeline disagrees on restarts")
 		if got == nil {
@@ -326,9 +343,13 @@ func TestRandomOutages(t *testing.T) {
 		isExact := got.QueueSeconds == want.QueueSeconds && got.RunSeconds == want.RunSeconds && got.Restarts == want.Restarts
 		check(isExact || got.Uncertain, "got unmarked %+v, want %+v", got.Summary, want.Summary)
 		check(got.Restarts <= want.Restarts, "got %d restarts, want at most %d", got.Restarts, want.Restarts)
-		check(got.GPUHours <= want.GPUHours+1e-6 || got.GPUHoursUncertain, "got unmarked %v GPU-hours, want %v", got.GPUHours, want.GPUHours)
-		// Even an estimate does not grow after the pods have ended.
-		check(got.GPUHours-want.GPUHours < 16*5, "got %v GPU-hours, want about %v", got.GPUHours, want.GPUHours)
+		check(got.RunSeconds <= want.RunSeconds, "got %d seconds of run time, want at most %d", got.RunSeconds, want.RunSeconds)
+		missing := want.GPUHours - got.GPUHours
+		check(missing > -1e-6 && (missing < 1e-6 || got.GPUHoursUncertain), "got %v GPU-hours, want %v or a marked lower value",
+			got.GPUHours, want.GPUHours)
+		for _, span := range got.Timeline(w.now).TrainJob.Spans {
+			check(span.Phase == timeline.PhaseUnobserved || w.happened(span, want), "the span %+v is invented", span)
+		}
 
 		hasEvidence := eventsRemain && !want.Finished.IsZero()
 		mayBeUnknown := got.State == timeline.StateUnknown && got.Uncertain && !hasEvidence

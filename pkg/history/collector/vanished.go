@@ -2,6 +2,7 @@ package collector
 
 import (
 	"context"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,11 +15,18 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
 // markMissing settles the stored pods and TrainJobs that are no longer in the informer caches.
 func (c *Collector) markMissing(ctx context.Context) error {
-	if err := c.store.ForEachPod(ctx, c.onStoredPod); err != nil {
+	lastSeen, err := c.store.WatchedUntil(ctx)
+	if err != nil {
+		return err
+	}
+
+	visit := func(job types.UID, pod *corev1.Pod) { c.onStoredPod(job, pod, lastSeen) }
+	if err := c.store.ForEachPod(ctx, visit); err != nil {
 		return err
 	}
 	// Write the pods first. ForEachPod does not return them again once their TrainJob is marked.
@@ -44,7 +52,7 @@ func (c *Collector) markMissing(ctx context.Context) error {
 }
 
 // onStoredPod continues the record of a pod whose end has not been observed.
-func (c *Collector) onStoredPod(job types.UID, stored *corev1.Pod) {
+func (c *Collector) onStoredPod(job types.UID, stored *corev1.Pod, lastSeen time.Time) {
 	if !history.MayBeRunning(stored) {
 		return
 	}
@@ -71,7 +79,8 @@ func (c *Collector) onStoredPod(job types.UID, stored *corev1.Pod) {
 
 	now := c.clock.Now()
 	c.owners.markDeleted(key, now)
-	c.add(stored.Namespace, job, &history.Change{Pods: []corev1.Pod{*history.MarkVanished(stored, now)}})
+	vanished := timeline.MarkVanished(stored, timeline.Gap{Start: lastSeen, End: now})
+	c.add(stored.Namespace, job, &history.Change{Pods: []corev1.Pod{*vanished}})
 }
 
 // isFromVanishedTrainJob reports whether an event is about a TrainJob that was deleted before the

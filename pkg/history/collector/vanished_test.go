@@ -2,13 +2,16 @@ package collector
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -28,6 +31,16 @@ func (f *fixture) mustFlush() {
 	if err := f.flush(f.Context()); err != nil {
 		f.Fatal(err)
 	}
+}
+
+// mustRecordWatched stores a period during which the collector was watching.
+func (f *fixture) mustRecordWatched(since, until time.Time) {
+	f.Helper()
+	f.mustFlush()
+	if err := f.recordWatched(f.Context(), since, until); err != nil {
+		f.Fatal(err)
+	}
+	f.mustFlush()
 }
 
 // observe handles a change of an object as its informer would.
@@ -186,6 +199,7 @@ func TestExternalRuntimeOutage(t *testing.T) {
 			f := newFixture(t)
 			job := builders.TrainJob("a", builders.ExternalRuntime("example.com", "SlurmRuntime", "slurm"))
 			job.Status.FirstStartTime = &job.CreationTimestamp
+			since := builders.Epoch
 			for i, state := range life[:tc.steps] {
 				builders.State(state, string(state), builders.Time(10*i))(job)
 				if i > 0 && state == trainer.TrainJobRunning {
@@ -193,6 +207,10 @@ func TestExternalRuntimeOutage(t *testing.T) {
 				}
 				if !slices.Contains(tc.missed, i) {
 					f.observe(job, watch.Modified, builders.Time(10*i))
+					if slices.Contains(tc.missed, i-1) {
+						since = builders.Time(10*i + 1)
+					}
+					f.mustRecordWatched(since, builders.Time(10*i+5))
 				}
 			}
 
@@ -202,5 +220,86 @@ func TestExternalRuntimeOutage(t *testing.T) {
 				t.Errorf("got %+v, want the observed state %s, and uncertain: %t", got.Summary, life[tc.steps-1], want)
 			}
 		})
+	}
+}
+
+// startRunningJob records a TrainJob with two pods of 8 GPUs, which run from second 10 until the server stops at second 60.
+func startRunningJob(f *fixture) (*trainer.TrainJob, []metav1.Object) {
+	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
+	job.Status.Resources = trainer.ResourcesStatus{NumNodes: new(int32(2)), GPUsPerNode: 8}
+	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: metav1.NewTime(builders.Time(10))}
+	js := builders.JobSet(job)
+	objects := []metav1.Object{job, js}
+	for _, index := range []string{"0", "1"} {
+		pod := builders.Pod(js, "p"+index)
+		pod.Labels[batchv1.JobCompletionIndexAnnotation] = index
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+		pod.Status.Conditions[0].LastTransitionTime = job.Status.TimeSpent.LastUpdateTime
+		objects = append(objects, pod)
+	}
+
+	for _, object := range objects {
+		f.observe(object, watch.Added, builders.Time(10))
+	}
+	f.mustRecordWatched(builders.Epoch, builders.Time(60))
+
+	return job, objects
+}
+
+func TestTrainJobVanishesAfterRestarts(t *testing.T) {
+	f := newFixture(t)
+	job, _ := startRunningJob(f)
+
+	var events []*corev1.Event
+	for i, reason := range []string{controller.EventRestarted, controller.EventJobSetCreated, controller.EventCompleted} {
+		e := builders.Event(trainer.TrainJobKind, job, reason, reason, builders.Time(70+100*i))
+		e.Name = reason
+		e.UID = types.UID(reason)
+		events = append(events, e)
+	}
+	f = f.restart()
+	f.clock.SetTime(builders.Time(500))
+	f.finishStartup(events...)
+
+	r := f.flushAndGetRecord(job.UID)
+	r.AdvanceTo(builders.Time(1000))
+	if r.State != trainer.TrainJobComplete || r.RunSeconds != 50 || !r.Uncertain || len(r.Events) != len(events) {
+		t.Errorf("got %+v with %d events, want Complete with a marked run time of 50 seconds, and all events", r.Summary, len(r.Events))
+	}
+	if want := 16 * 50.0 / 3600; math.Abs(r.GPUHours-want) > 1e-9 || !r.GPUHoursUncertain {
+		t.Errorf("got %v GPU-hours (uncertain: %t), want a marked %v", r.GPUHours, r.GPUHoursUncertain, want)
+	}
+
+	tl := r.Timeline(builders.Time(1000))
+	for _, row := range append(tl.Attempts[0].Rows, tl.TrainJob) {
+		if running := row.Total(timeline.PhaseRunning); running != 50*time.Second {
+			t.Errorf("%s is running for %v, want 50s", row.Name, running)
+		}
+	}
+	if gap := tl.TrainJob.Total(timeline.PhaseUnobserved); gap != 210*time.Second {
+		t.Errorf("got a gap of %v, want one from the outage to the final event", gap)
+	}
+}
+
+// An elastic TrainJob can scale up and down again, and then has the same status and pods as before.
+func TestGapMarksGPUHoursOfUnchangedTrainJob(t *testing.T) {
+	f := newFixture(t)
+	job, objects := startRunningJob(f)
+	before := f.flushAndGetRecord(job.UID)
+	if before.AdvanceTo(builders.Time(60)); before.GPUHoursUncertain {
+		t.Error("the GPU-hours are marked before the gap")
+	}
+
+	f = f.restart()
+	for _, object := range objects {
+		f.observe(object, watch.Added, builders.Time(500))
+	}
+	f.finishStartup()
+	f.mustRecordWatched(builders.Time(500), builders.Time(600))
+
+	r := f.flushAndGetRecord(job.UID)
+	r.AdvanceTo(builders.Time(600))
+	if !r.GPUHoursUncertain || r.Uncertain || r.RunSeconds != 590 {
+		t.Errorf("got %+v (GPU-hours uncertain: %t), want marked GPU-hours and the exact run time", r.Summary, r.GPUHoursUncertain)
 	}
 }

@@ -210,5 +210,5 @@ func (s *Store) migrate(ctx context.Context) error {
 			"run the newer version again, or restore a backup from before the upgrade", stored, supported)
 	}
 
-	return nil
+	return s.settleMigrated(ctx)
 }

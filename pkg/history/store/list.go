@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
@@ -59,8 +60,10 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 		after = ">"
 	}
 
+	// The durations of active TrainJobs grow past a cursor, so all pages sort by their values at the time of the first.
 	var key, id int64
-	if _, err := fmt.Sscanf(position, "%d.%d", &key, &id); q.Cursor != "" && err != nil {
+	sortTime := cmp.Or(q.StaleSince, q.Now).Unix()
+	if n, _ := fmt.Sscanf(position, "%d.%d.%d", &key, &id, &sortTime); q.Cursor != "" && n < 2 {
 		return history.Page{}, history.ErrInvalidCursor
 	}
 
@@ -89,7 +92,7 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 	query := selectPage(order.column, index, "TRUE")
 	if order.activeStates != "" {
 		current := fmt.Sprintf("%s + CASE WHEN counted_until = 0 OR (%s) THEN 0 ELSE %d - counted_until / 1000000 END",
-			order.column, order.paused, q.Now.Unix())
+			order.column, order.paused, timeToMicros(time.Unix(sortTime, 0))/1e6)
 		query = selectPage(order.column, index, "state NOT IN "+order.activeStates) + " UNION ALL " +
 			selectPage(current, "state", "state IN "+order.activeStates)
 	}
@@ -108,9 +111,10 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 			return history.Page{}, err
 		}
 
+		row.MarkStale(q.StaleSince)
 		row.AdvanceTo(q.Now)
 		jobs = append(jobs, row)
-		positions = append(positions, fmt.Sprintf("%d.%d", key, id))
+		positions = append(positions, fmt.Sprintf("%d.%d.%d", key, id, sortTime))
 	}
 
 	page := newPage(jobs, positions, q.Cursor, rows.Next())

@@ -227,3 +227,37 @@ func TestListBackward(t *testing.T) {
 		}
 	})
 }
+
+func TestListOfActiveTrainJobsSkipsNoRow(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, database string) {
+		s := openStore(t, database)
+		const total = 30
+		for i := range total {
+			mustWrite(t, s, newChange(fmt.Sprint("job-", i), 1, func(c *history.Change) {
+				c.Summary.State = trainer.TrainJobPending
+				c.Summary.LastUpdateTime = builders.Time(i)
+			}))
+		}
+
+		for _, ascending := range []bool{false, true} {
+			q := history.Query{Sort: history.SortByQueueTime, Ascending: ascending, Now: builders.Time(100), Limit: 10}
+			listed := sets.New[types.UID]()
+			for range total / q.Limit {
+				page, err := s.List(t.Context(), q)
+				must(t, err)
+				for _, job := range page.Jobs {
+					listed.Insert(job.UID)
+				}
+				q.Cursor = page.Next
+				q.Now = q.Now.Add(6 * time.Second)
+			}
+			if len(listed) != total || q.Cursor != "" {
+				t.Errorf("ascending=%t: got %d TrainJobs and the cursor %q, want all %d", ascending, len(listed), q.Cursor, total)
+			}
+		}
+
+		// Earlier versions returned cursors without a time.
+		_, err := s.List(t.Context(), history.Query{Sort: history.SortByQueueTime, Cursor: "90.10"})
+		must(t, err)
+	})
+}

@@ -81,7 +81,8 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 		return nil, history.ErrNotFound // The record was purged between the two queries.
 	}
 
-	return record, nil
+	record.Gaps, err = readGaps(ctx, s.reader, &summary)
+	return record, wrapReadError(err)
 }
 
 // partsOrder sorts the objects of each kind chronologically.

@@ -48,6 +48,9 @@ func Restore(ctx context.Context, database, tempDir string, backup io.Reader, ad
 	}
 	defer func() { err = errors.Join(err, target.Close()) }()
 
+	if err := target.copyWatched(ctx, source); err != nil {
+		return 0, err
+	}
 	if restored, err = target.copyRecords(ctx, source); err != nil {
 		return restored, fmt.Errorf("failed after %d records, so repeat the restore: %w", restored, err)
 	}

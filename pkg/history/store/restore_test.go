@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -159,7 +160,7 @@ func TestRestoreAdoptsNamespaces(t *testing.T) {
 func TestRestoreKeepsTheEndOfAVanishedPod(t *testing.T) {
 	running := newChange("a", 1, withPod("pod"))
 	backup, _ := backupOf(t, running)
-	vanished := history.Change{UID: running.UID, Pods: []corev1.Pod{*history.MarkVanished(&running.Pods[0], builders.Time(10))}}
+	vanished := history.Change{UID: running.UID, Pods: []corev1.Pod{*timeline.MarkVanished(&running.Pods[0], timeline.Gap{End: builders.Time(10)})}}
 
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)

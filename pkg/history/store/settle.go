@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -20,6 +21,11 @@ import (
 // already deleted, and settles its outcome from the stored events. It returns the number of
 // TrainJobs marked. A later write of the TrainJob clears the mark.
 func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error) {
+	lastSeen, err := s.WatchedUntil(ctx)
+	if err != nil {
+		return 0, err
+	}
+
 	known, err := scanStrings(s.reader.QueryContext(ctx, "SELECT uid FROM jobs WHERE deletion_reason = '' ORDER BY uid"))
 	if err != nil {
 		return 0, fmt.Errorf("failed to query database: %w", err)
@@ -29,7 +35,7 @@ func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], n
 	markDeleted := func(summary *history.Summary) {
 		if summary.DeletionReason == history.DeletionReasonNone {
 			// The local clock may be skewed.
-			summary.MarkDeleted(trainjob.LatestTime(now, summary.Created, summary.Finished), history.DeletionReasonUnknown)
+			summary.MarkVanished(timeline.Gap{Start: lastSeen, End: trainjob.LatestTime(now, summary.Created, summary.Finished)})
 		}
 	}
 
@@ -50,6 +56,26 @@ func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], n
 	return len(missing), nil
 }
 
+// settleMigrated settles the records that a migration has listed. That needs the latest schema, so
+// it follows the last migration.
+func (s *Store) settleMigrated(ctx context.Context) error {
+	uids, err := scanStrings(s.writer.QueryContext(ctx, "SELECT uid FROM unsettled ORDER BY uid"))
+	if err != nil || len(uids) == 0 {
+		return err
+	}
+
+	return s.inTx(ctx, func(tx *sql.Tx) error {
+		for _, uid := range uids {
+			if err := settle(ctx, tx, uid, nil); err != nil {
+				return fmt.Errorf("failed to migrate the record of TrainJob %s: %w", uid, err)
+			}
+		}
+
+		_, err := tx.ExecContext(ctx, "DELETE FROM unsettled")
+		return err
+	})
+}
+
 // settle applies edit, which may be nil, to a stored summary, and then updates the summary from the
 // record's events and transitions.
 func settle(ctx context.Context, tx *sql.Tx, uid string, edit func(*history.Summary)) error {
@@ -68,6 +94,10 @@ func settle(ctx context.Context, tx *sql.Tx, uid string, edit func(*history.Summ
 		edit(&r.Summary)
 	}
 
+	if r.Gaps, err = readGaps(ctx, tx, &r.Summary); err != nil {
+		return err
+	}
+
 	rows, err := tx.QueryContext(ctx, "SELECT kind, name, data FROM parts WHERE job = $1 AND kind IN ($2, $3, $4) "+partsOrder,
 		id, kindTrainJob, kindEvent, kindTransition)
 	if err != nil {
@@ -80,9 +110,9 @@ func settle(ctx context.Context, tx *sql.Tx, uid string, edit func(*history.Summ
 	}
 
 	_, err = tx.ExecContext(ctx, `UPDATE jobs SET state = $2, reason = $3, message = $4, restarts = $5, finished = $6, deleted = $7,
-	  deletion_reason = $8, queue_seconds = $9, run_seconds = $10, uncertain = $11 WHERE id = $1`,
+	  deletion_reason = $8, queue_seconds = $9, run_seconds = $10, uncertain = $11, counted_until = $12 WHERE id = $1`,
 		id, sanitize(string(r.State)), sanitize(r.Reason), sanitizeMessage(r.Message), r.Restarts, timeToMicros(r.Finished), timeToMicros(r.Deleted),
-		string(r.DeletionReason), r.QueueSeconds, r.RunSeconds, boolToInt(r.Uncertain))
+		string(r.DeletionReason), r.QueueSeconds, r.RunSeconds, boolToInt(r.Uncertain), timeToMicros(r.LastUpdateTime))
 
 	return err
 }

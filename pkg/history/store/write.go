@@ -112,7 +112,8 @@ ON CONFLICT (uid) DO UPDATE SET version = excluded.version, state = excluded.sta
   restarts = excluded.restarts, progress = excluded.progress, started = excluded.started, finished = excluded.finished,
   message = excluded.message, labels = excluded.labels, submitter = excluded.submitter, command = excluded.command,
   namespace_uid = CASE jobs.namespace_uid WHEN '' THEN excluded.namespace_uid ELSE jobs.namespace_uid END,
-  deleted = excluded.deleted, deletion_reason = excluded.deletion_reason, uncertain = excluded.uncertain, initializing = excluded.initializing,
+  deleted = excluded.deleted, deletion_reason = excluded.deletion_reason, initializing = excluded.initializing,
+  uncertain = CASE WHEN jobs.deletion_reason = '' AND jobs.uncertain = 1 THEN 1 ELSE excluded.uncertain END,
   gpus = excluded.gpus, queue_seconds = excluded.queue_seconds, run_seconds = excluded.run_seconds, counted_until = excluded.counted_until
 WHERE excluded.version >= jobs.version`
 

@@ -17,6 +17,9 @@ const (
 	// maxCharts limits the size of a page, because each report can have new metric names. The page
 	// lists the last values of the remaining metrics.
 	maxCharts = 256
+	// outlierFactor limits the value axis to this multiple of a metric's typical size, if a value
+	// exceeds that limit by the same factor.
+	outlierFactor = 5
 )
 
 // chart is a line chart of one metric. All positions are percentages of the plot area, so that the
@@ -28,6 +31,8 @@ type chart struct {
 	// Lines has one line for each run, even if the run did not report the metric.
 	Lines    []line
 	Failures []float64
+	// IsClipped is true if the value axis omits outliers, which are drawn at its ends.
+	IsClipped bool
 }
 
 // line is the curve of one run in a chart.
@@ -89,17 +94,25 @@ func buildCharts(runs ...plottedRun) chartSet {
 // newChart plots the samples of each run on common axes.
 func newChart(name string, runs []plottedRun, getSamples func(plottedRun) []sample) chart {
 	var all []sample
+	var limit float64
 	for _, run := range runs {
 		all = append(all, getSamples(run)...)
+		limit = max(limit, outlierFactor*typicalSize(name, getSamples(run)))
+	}
+
+	// A diverging run would otherwise flatten everything before it, and the run that it is compared with.
+	c := chart{Name: name, X: timeAxis(runs[0].timeline, 4)}
+	if low, high, _ := valueRange(all); limit > 0 && max(-low, high) > outlierFactor*limit {
+		c.IsClipped = true
+		all = slices.DeleteFunc(all, func(s sample) bool { return math.Abs(s.value) > limit })
 	}
 
 	low, high, hasValues := valueRange(all)
 	values := valueTicks(low, high)
 	y := func(value float64) float64 {
-		return round(100 * (values[len(values)-1] - value) / (values[len(values)-1] - values[0]))
+		return round(100 * min(max((values[len(values)-1]-value)/(values[len(values)-1]-values[0]), 0), 1))
 	}
 
-	c := chart{Name: name, X: timeAxis(runs[0].timeline, 4)}
 	if hasValues {
 		for _, value := range values {
 			c.Y = append(c.Y, tick{Position: y(value), Label: formatNumber(value, 5)})
@@ -118,6 +131,28 @@ func newChart(name string, runs []plottedRun, getSamples func(plottedRun) []samp
 	}
 
 	return c
+}
+
+// typicalSize returns the largest magnitude among the first nonzero values of a metric. Unless it is
+// a loss, a metric can grow in a healthy run, so its median counts too.
+func typicalSize(name string, samples []sample) float64 {
+	var sizes []float64
+	for _, s := range samples {
+		if s.isPlottable() && s.value != 0 {
+			sizes = append(sizes, math.Abs(s.value))
+		}
+	}
+	if len(sizes) == 0 {
+		return 0
+	}
+
+	size := slices.Max(sizes[:min(3, (len(sizes)+1)/2)])
+	if isLoss(name) {
+		return size
+	}
+
+	slices.Sort(sizes)
+	return max(size, sizes[len(sizes)/2])
 }
 
 // valueRange returns the lowest and highest plottable values. found is false if there are none.
@@ -145,11 +180,11 @@ func newLine(run plottedRun, samples []sample, y func(value float64) float64) li
 	}
 
 	last := samples[len(samples)-1]
-	l.Last = formatNumber(last.value, 4)
+	l.Last = formatValue(last.value)
 	l.EndsNonFinite = !last.isFinite()
 	if low, high, found := valueRange(samples); found {
-		l.Min = formatNumber(low, 4)
-		l.Max = formatNumber(high, 4)
+		l.Min = formatValue(low)
+		l.Max = formatValue(high)
 	}
 
 	var path strings.Builder
@@ -238,6 +273,14 @@ func valueTicks(low, high float64) []float64 {
 }
 
 func round(value float64) float64 { return math.Round(value*100) / 100 }
+
+// formatValue formats a reported value. It keeps all digits of a large one, such as a step.
+func formatValue(value float64) string {
+	if size := math.Abs(value); size >= 1e3 && size < 1e15 {
+		return strconv.FormatFloat(value, 'f', 0, 64)
+	}
+	return formatNumber(value, 4)
+}
 
 // formatNumber formats a value with the given number of significant digits, as in "0.25", "2e-5" or "1.5M".
 func formatNumber(value float64, digits int) string {

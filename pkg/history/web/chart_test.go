@@ -53,3 +53,51 @@ func TestChartAxes(t *testing.T) {
 		}
 	})
 }
+
+func TestChartOutliers(t *testing.T) {
+	tl := &timeline.Timeline{Start: metav1.NewTime(builders.Epoch), End: metav1.NewTime(builders.Time(200))}
+	for name, tc := range map[string]struct {
+		metric string
+		runs   []string
+		// top is the last label of the value axis.
+		top string
+	}{
+		"a loss diverges":               {metric: "loss", runs: []string{"2.5 2 1 0.5 3e7 NaN"}, top: "2.5"},
+		"for most of the run":           {metric: "loss", runs: []string{"2.5 2 1 900 3e5 3e6 3e7 3e7 3e7"}, top: "2.5"},
+		"in one run of a comparison":    {metric: "loss", runs: []string{"2.5 2 1 0.5", "2.4 2 1 3e7 NaN"}, top: "2.5"},
+		"a gradient norm spikes":        {metric: "grad_norm", runs: []string{"1 2 1 3e7 2 1"}, top: "2"},
+		"a loss has a small spike":      {metric: "loss", runs: []string{"2 1 1 30 1"}, top: "30"},
+		"a loss falls by far":           {metric: "loss", runs: []string{"10 0.01 0.001 0.001 0.001"}, top: "10"},
+		"a loss starts at zero":         {metric: "loss", runs: []string{"0 0 0 0 3 2"}, top: "3"},
+		"a counter grows":               {metric: "step", runs: []string{"1 2 3 400 500 600 800 1000"}, top: "1000"},
+		"two runs have different sizes": {metric: "loss", runs: []string{"1 0.5", "1000 500"}, top: "1000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var runs []plottedRun
+			for _, values := range tc.runs {
+				var record history.Record
+				for i, value := range strings.Fields(values) {
+					point := history.ProgressPoint{Time: builders.Time(10 * i), Metrics: map[string]string{tc.metric: value}}
+					record.ProgressHistory = append(record.ProgressHistory, point)
+				}
+				runs = append(runs, newPlottedRun("A", &record, tl))
+			}
+
+			c := buildCharts(runs...).Shown[0]
+			last := c.Lines[len(c.Lines)-1]
+			if top := c.Y[len(c.Y)-1].Label; top != tc.top || strings.Contains(last.Path, "-") {
+				t.Errorf("got an axis up to %s and the path %q, want an axis up to %s that contains the path", top, last.Path, tc.top)
+			}
+			if want := last.Max == "30000000"; c.IsClipped != want {
+				t.Errorf("got IsClipped = %t with a maximum of %s", c.IsClipped, last.Max)
+			}
+		})
+	}
+}
+
+func TestChartShowsTheWholeStep(t *testing.T) {
+	record := &history.Record{ProgressHistory: []history.ProgressPoint{{Metrics: map[string]string{"step": "100024"}}}}
+	if got := buildCharts(newPlottedRun("A", record, &timeline.Timeline{})).Shown[0].Lines[0].Last; got != "100024" {
+		t.Errorf("got the last value %q, want 100024", got)
+	}
+}

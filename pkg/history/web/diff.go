@@ -166,6 +166,10 @@ func compareFields(records [2]*history.Record) []fieldDiff {
 
 // lastFailure describes the last failure of a TrainJob in the format of Summary.Message, or returns "".
 func lastFailure(record *history.Record) string {
+	if record.EndedUnobserved() {
+		return record.Message // The status is from before the gap, in which other attempts can have failed.
+	}
+
 	failure := record.TrainJob.Status.LastFailure
 	if failure == nil {
 		return ""

@@ -97,3 +97,17 @@ func TestUnknownPath(t *testing.T) {
 	}
 	expectTexts(t, s.get(t, "/static/page.js", http.StatusOK), "use strict")
 }
+
+func TestStateFilterIgnoresCase(t *testing.T) {
+	s := newTestServer(t, makePopulatedChange(t, "llama", "x"))
+	expectTexts(t, s.get(t, "/?state=failed", http.StatusOK), "/jobs/llama-uid", `href="/?state=Failed" aria-current="true"`)
+}
+
+func TestFormOmitsAnInvalidHiddenParameter(t *testing.T) {
+	s := newTestServer(t)
+	for _, name := range []string{"state", "sort", "order", "limit"} {
+		if page := s.get(t, "/?"+name+"=wrong", http.StatusBadRequest); strings.Contains(page, `value="wrong"`) {
+			t.Errorf("the form submits the invalid %s again", name)
+		}
+	}
+}

@@ -16,20 +16,20 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-func TestPageMarksEstimates(t *testing.T) {
+func TestPageMarksIncompleteValues(t *testing.T) {
 	for reason, wants := range map[string][]string{
-		timeline.EventCompleted: {"Complete after running for ~40s", "taken from the TrainJob's events"},
-		"Unrelated":             {"Outcome unknown"},
+		timeline.EventCompleted: {"<h2>Complete</h2>", "taken from the TrainJob's final event", "Unobserved for 20s"},
+		"Unrelated":             {"Outcome unknown", "Unobserved for 1m 10s"},
 	} {
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
 		job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: metav1.NewTime(builders.Time(10))}
 		event := builders.Event(trainer.TrainJobKind, job, reason, "Done", builders.Time(50))
 		change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), Events: []corev1.Event{*event}}
-		change.Summary.MarkDeleted(builders.Time(100), history.DeletionReasonUnknown)
+		change.Summary.MarkVanished(timeline.Gap{Start: builders.Time(30), End: builders.Time(100)})
 
 		s := newTestServer(t, change)
 		page := s.get(t, "/jobs/a-uid", http.StatusOK)
-		for _, want := range append(wants, "<dd>~10s</dd>", "~ marks an estimate") {
+		for _, want := range append(wants, "<dd>~10s</dd>", "<dd>~20s</dd>", "~ marks a value") {
 			if !strings.Contains(page, want) {
 				t.Errorf("with a %s event, the page does not contain %q", reason, want)
 			}
@@ -82,14 +82,14 @@ func TestStateChangesOfARestart(t *testing.T) {
 	}
 }
 
-func TestEstimatedTimesKeepAnObservedOutcome(t *testing.T) {
+func TestIncompleteTimesKeepAnObservedOutcome(t *testing.T) {
 	job := builders.TrainJob("a", builders.State(trainer.TrainJobComplete, "Done", builders.Time(10)))
 	change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job)}
 	change.Summary.Uncertain = true
 
 	page := newTestServer(t, change).get(t, "/jobs/a-uid", http.StatusOK)
-	if !strings.Contains(page, "~ marks an estimate") || strings.Contains(page, "did not observe this outcome") {
-		t.Errorf("got page %s, want estimated times and an observed outcome", page)
+	if !strings.Contains(page, "~ marks a value") || strings.Contains(page, "did not observe this outcome") {
+		t.Errorf("got page %s, want marked times and an observed outcome", page)
 	}
 }
 
@@ -100,4 +100,48 @@ func TestListOmitsUnknownGPUs(t *testing.T) {
 	if page := newTestServer(t, change).get(t, "/", http.StatusOK); !strings.Contains(page, `data-label="GPUs">–`) {
 		t.Errorf("got page %s, want no number of GPUs for a TrainJob that is known only from events", page)
 	}
+}
+
+func TestLastFailureOfAVanishedTrainJob(t *testing.T) {
+	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
+	job.Status.Restarts = 1
+	job.Status.LastFailure = &trainer.Failure{Reason: "Error", Message: "KeyError: 3", Attempt: 1}
+	event := builders.Event(trainer.TrainJobKind, job, timeline.EventFailed, "OOMKilled (pod 1)", builders.Time(50))
+	change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), Events: []corev1.Event{*event}}
+	change.Summary.MarkDeleted(builders.Time(100), history.DeletionReasonUnknown)
+	s := newTestServer(t, change)
+
+	outcome, _, _ := strings.Cut(s.get(t, "/jobs/a-uid", http.StatusOK), `id="summary"`)
+	for _, text := range []string{outcome, s.get(t, "/diff?job=a-uid&job=a-uid", http.StatusOK)} {
+		if !strings.Contains(text, "OOMKilled (pod 1)") || strings.Contains(text, "KeyError") {
+			t.Errorf("got %s, want only the cause in the final event", text)
+		}
+	}
+}
+
+func TestStalePages(t *testing.T) {
+	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
+	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: metav1.NewTime(builders.Time(10))}
+	s := newTestServer(t, history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job)})
+	pages := []string{"/", "/jobs/a-uid", "/diff?job=a-uid&job=a-uid"}
+
+	if err := s.store.RecordWatched(t.Context(), builders.Epoch, builders.Time(40)); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range pages {
+		expectTexts(t, s.get(t, path, http.StatusOK), "no changes since "+string(formatTimestamp(builders.Time(40))), "~30s")
+	}
+	for _, path := range []string{"/api/v1/jobs", "/api/v1/jobs/a-uid"} {
+		expectTexts(t, s.get(t, path, http.StatusOK), `"runSeconds":30,"uncertain":true,"staleSince":`)
+	}
+
+	if err := s.store.RecordWatched(t.Context(), builders.Time(900), builders.Time(995)); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range pages {
+		if page := s.get(t, path, http.StatusOK); strings.Contains(page, "out of date") || !strings.Contains(page, ">16m 30s<") {
+			t.Errorf("got page %s, want a current run time", page)
+		}
+	}
+	expectTexts(t, s.get(t, "/jobs/a-uid", http.StatusOK), "was not watching from "+string(formatTimestamp(builders.Time(40))))
 }

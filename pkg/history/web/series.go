@@ -110,7 +110,7 @@ func findDivergence(run plottedRun) *divergence {
 		d := &divergence{Name: name, MetricValue: run.last[name]}
 		for _, s := range run.series[name] {
 			if s.isFinite() {
-				d.LastFinite = formatNumber(s.value, 4)
+				d.LastFinite = formatValue(s.value)
 			}
 		}
 		return d

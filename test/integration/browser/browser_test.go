@@ -340,3 +340,45 @@ func TestKeyboardNavigation(t *testing.T) {
 		t.Errorf("got heading %q (error: %v), want the heading of the diff page", heading, err)
 	}
 }
+
+func TestGapPages(t *testing.T) {
+	baseURL, db := startServer(t)
+	ctx := newTab(t)
+	runActions(t, ctx, chromedp.Navigate(baseURL+pages["stalled"]))
+	for _, ago := range [][2]time.Duration{{1000 * time.Hour, 100 * time.Minute}, {time.Hour, 5 * time.Minute}} {
+		if err := db.RecordWatched(t.Context(), now.Add(-ago[0]), now.Add(-ago[1])); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	// The warning appears on a page that is already open.
+	runActions(t, ctx, chromedp.WaitVisible(chromedp.CSS("#stale p")), chromedp.WaitVisible(chromedp.CSS("#gaps")))
+	expectTexts(t, ctx, ".overall rect:last-of-type", "Unobserved for 5m")
+	checkPage(t, ctx, "stale-job")
+
+	runActions(t, ctx, chromedp.Navigate(baseURL))
+	expectTexts(t, ctx, "#stale b", "This page is out of date.")
+	checkPage(t, ctx, "stale-list")
+}
+
+func TestChartOfALossThatExplodes(t *testing.T) {
+	baseURL, db := startServer(t)
+	run := newSample(t, "llm", "exploded", 4*time.Hour, 2)
+	run.start(time.Minute)
+	run.train(2*time.Hour, 60)
+	points := run.ProgressHistory
+	for i, value := range []string{"3e7", "nan"} {
+		points[len(points)-2+i].Metrics["loss"] = value
+	}
+	if err := db.Write(t.Context(), []history.Change{run.Change}); err != nil {
+		t.Fatal(err)
+	}
+
+	ctx := newTab(t)
+	runActions(t, ctx, chromedp.Navigate(baseURL+"/diff?job=exploded-uid&job=llama-tune-1-uid"))
+	const script = `document.querySelector(".chart .run-a path").getBBox().height`
+	if height := evaluate[float64](t, ctx, script); height < 50 {
+		t.Errorf("the healthy curve spans %v%% of the chart's height, want at least half", height)
+	}
+	checkPage(t, ctx, "exploded")
+}

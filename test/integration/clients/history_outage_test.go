@@ -1,9 +1,13 @@
 package clients
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,8 +70,10 @@ func TestHistoryOfAFinalFailure(t *testing.T) {
 	r := server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string { return findMissing(string(r.State), "Failed") })
 	expectSpansAddUp(t, r)
 	spans := r.Timeline(time.Now()).TrainJob.Spans
-	if slices.ContainsFunc(spans, func(s timeline.Span) bool { return s.Phase == timeline.PhaseRestarting || s.Estimated }) || r.Restarts > 0 {
-		t.Errorf("got %d restarts and spans %+v, want no restart and no estimate", r.Restarts, spans)
+	if slices.ContainsFunc(spans, func(s timeline.Span) bool {
+		return s.Phase == timeline.PhaseRestarting || s.Phase == timeline.PhaseUnobserved
+	}) || r.Restarts > 0 {
+		t.Errorf("got %d restarts and spans %+v, want no restart and no gap", r.Restarts, spans)
 	}
 }
 
@@ -129,7 +135,7 @@ func TestHistoryOutage(t *testing.T) {
 		r.TrainJob.Status.Resources.GPUsPerNode = 1
 		r.AdvanceTo(time.Now().Add(100 * time.Hour))
 		if extra := r.GPUHours - 100*float64(wantRunning); extra < 0 || extra > 1 || !r.GPUHoursUncertain {
-			t.Errorf("TrainJob %s has %v GPU-hours after 100 hours (uncertain: %t), want an estimate for %d running pods",
+			t.Errorf("TrainJob %s has %v GPU-hours after 100 hours (uncertain: %t), want a marked value for %d running pods",
 				name, r.GPUHours, r.GPUHoursUncertain, wantRunning)
 		}
 	}
@@ -141,16 +147,72 @@ func TestHistoryOutage(t *testing.T) {
 			return findMissing(fmt.Sprintf("%s: %s, %s, uncertain: %t", name, r.State, r.DeletionReason, r.Uncertain), want+", uncertain: true")
 		})
 		expectSpansAddUp(t, r)
+		if name == "failed" && !strings.Contains(r.Message, "Exit code 7") {
+			t.Errorf("got the message %q, want the cause in the final event", r.Message)
+		}
 		if spans := r.Timeline(time.Now()).TrainJob.Spans; len(spans) == 0 && name != "deleted" && r.Finished.After(r.Created) {
 			t.Errorf("TrainJob %s has no timeline", name)
 		}
 
 		_, page, err := server.get(t.Context(), user, "/jobs/"+string(r.UID))
 		harness.Must(t, err)
-		expectContains(t, string(page), "~ marks an estimate")
+		expectContains(t, string(page), "~ marks a value")
 	}
 
 	printed := startPlugin(namespace, "history", "completed", "--token", user,
 		"--history-url", "https://"+server.address, "--history-ca-file", filepath.Join(dir, "tls.crt")).wait(t)
-	expectContains(t, printed, "Complete", "~ marks an estimate")
+	expectContains(t, printed, "Complete", "~ marks a value")
+}
+
+func TestHistoryLosesTheAPIServer(t *testing.T) {
+	t.Parallel()
+	// Authentication keeps working, so that the pages can be read.
+	var isBroken atomic.Bool
+	proxy := harness.NewAPIProxy(t, env.Config, func(next http.RoundTripper) http.RoundTripper {
+		return harness.RoundTripperFunc(func(request *http.Request) (*http.Response, error) {
+			if isBroken.Load() && request.URL.Query().Has("resourceVersion") {
+				return nil, errors.New("broken connection")
+			}
+			return next.RoundTrip(request)
+		})
+	})
+	server := startHistoryServerBehind(t, proxy, t.TempDir())
+	server.expectsErrors = true
+	namespace := env.Namespace(t)
+	user := viewerToken(t, namespace)
+	env.NewRuntime(t, namespace, harness.WithHeldPods(harness.WithBackoffLimit(builders.TorchSpec(), 0)))
+	job := env.NewTrainJob(t, namespace, "a")
+	server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
+		if r.RunSeconds < 4 || len(r.Gaps) > 0 {
+			return fmt.Sprintf("got a run time of %d seconds and gaps %v, want 4 seconds without a gap", r.RunSeconds, r.Gaps)
+		}
+		return hasRunningPods(r)
+	})
+
+	isBroken.Store(true)
+	proxy.CloseConnections()
+	broken := time.Now()
+	env.ExitPod(t, env.WaitForPods(t, namespace, "a", 2)[0], 7)
+	r := server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
+		if r.StaleSince.IsZero() {
+			return fmt.Sprintf("got %+v, want a stale record", r.Summary)
+		}
+		return ""
+	})
+	if r.StaleSince.Sub(broken).Abs() > 5*time.Second || !r.Uncertain || r.RunSeconds > r.StaleSince.Unix()-r.Created.Unix() {
+		t.Errorf("got %+v, want a marked run time that ends at %v", r.Summary, broken)
+	}
+	for _, path := range []string{"/", "/jobs/" + string(job.UID)} {
+		_, page, err := server.get(t.Context(), user, path)
+		harness.Must(t, err)
+		expectContains(t, string(page), "This page is out of date", r.StaleSince.UTC().Format(time.RFC3339))
+	}
+
+	isBroken.Store(false)
+	r = server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
+		return findMissing(fmt.Sprintf("%s with %d gap", r.State, len(r.Gaps)), "Failed with 1 gap")
+	})
+	if r.Uncertain || r.Gaps[0].Start.Sub(broken).Abs() > 5*time.Second {
+		t.Errorf("got %+v with gaps %v, want the exact times from the status, and a gap from %v", r.Summary, r.Gaps, broken)
+	}
 }

@@ -66,6 +66,17 @@ func TestRecord(t *testing.T) {
 	namespace := "frozen-" + *record
 	createTrainJobs(t, namespace)
 
+	// A TrainJob completes, and its TTL deletes it, while the history servers are down.
+	env.NewTrainJob(t, namespace, "vanished", builders.TTL(0))
+	env.WaitForAttempt(t, namespace, "vanished", 1)
+	time.Sleep(15 * time.Second)
+	sqliteHistory.stop(t)
+	postgresHistory.stop(t)
+	time.Sleep(5 * time.Second)
+	env.ReleasePods(t, namespace, "vanished", "")
+	env.WaitForDeleted(t, namespace, "vanished")
+	sqliteHistory, postgresHistory = startHistory(t, sqlitePath), startHistory(t, postgresURL)
+
 	// Let the controllers finish their last writes, and the history servers store them.
 	time.Sleep(15 * time.Second)
 	objects := env.Kubectl(t, "-n", namespace, "get", "-o=json", "--show-managed-fields", "namespace/"+namespace, "serviceaccount/trainer")

@@ -1,0 +1,89 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"time"
+
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
+)
+
+// RecordWatched records that a server has stored all changes between two times. A later call with
+// the same start extends that period. The periods of several replicas can overlap.
+func (s *Store) RecordWatched(ctx context.Context, since, until time.Time) error {
+	_, err := s.writer.ExecContext(ctx, `INSERT INTO watched (since, until) VALUES ($1, $2)
+	  ON CONFLICT (since) DO UPDATE SET until = excluded.until WHERE excluded.until > watched.until`, timeToMicros(since), timeToMicros(until))
+	if err != nil {
+		return fmt.Errorf("failed to record the watched period: %w", err)
+	}
+	return nil
+}
+
+// WatchedUntil returns the last time at which a server was watching the cluster, or zero.
+func (s *Store) WatchedUntil(ctx context.Context) (time.Time, error) {
+	var until int64
+	err := s.reader.QueryRowContext(ctx, "SELECT COALESCE(MAX(until), 0) FROM watched").Scan(&until)
+	return timeFromMicros(until), wrapReadError(err)
+}
+
+type period struct {
+	since time.Time
+	until time.Time
+}
+
+// querier is a database or a transaction.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// readWatched returns the periods that end at or after the given time, ordered by their start.
+func readWatched(ctx context.Context, db querier, from time.Time) ([]period, error) {
+	rows, err := db.QueryContext(ctx, "SELECT since, until FROM watched WHERE until >= $1 ORDER BY since", timeToMicros(from))
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	var all []period
+	for rows.Next() {
+		var since, until int64
+		if err := rows.Scan(&since, &until); err != nil {
+			return nil, err
+		}
+		all = append(all, period{since: timeFromMicros(since), until: timeFromMicros(until)})
+	}
+
+	return all, rows.Err()
+}
+
+// readGaps returns the gaps that began while a TrainJob was active, and have ended. Like the times
+// in a status, they have whole seconds.
+func readGaps(ctx context.Context, db querier, job *history.Summary) ([]timeline.Gap, error) {
+	periods, err := readWatched(ctx, db, job.Created)
+	end := cmp.Or(job.Finished, job.Deleted, maxTime)
+	covered := job.Created
+
+	var gaps []timeline.Gap
+	for _, p := range periods {
+		if since := p.since.Truncate(time.Second); since.After(covered) && covered.Before(end) {
+			gaps = append(gaps, timeline.Gap{Start: covered, End: since})
+		}
+		if p.until.After(covered) {
+			covered = p.until.Truncate(time.Second)
+		}
+	}
+
+	return gaps, err
+}
+
+// copyWatched adds the watched periods of a backup.
+func (s *Store) copyWatched(ctx context.Context, source *Store) error {
+	periods, err := readWatched(ctx, source.reader, time.Time{})
+	for _, p := range periods {
+		err = cmp.Or(err, s.RecordWatched(ctx, p.since, p.until))
+	}
+	return err
+}
