@@ -139,6 +139,9 @@ type Record struct {
 	// Gaps holds the times at which no server was watching the active TrainJob, oldest first. It omits
 	// the gap that StaleSince begins.
 	Gaps []timeline.Gap `json:"gaps,omitempty"`
+	// LastSeen is until when a TrainJob was observed, if its end was not. AdvanceTo sets it for
+	// clients, which do not receive LastUpdateTime.
+	LastSeen time.Time `json:"lastSeen,omitzero"`
 	// GPUHours is the GPU time of the recorded pods. It is not stored: AdvanceTo computes it.
 	GPUHours float64 `json:"gpuHours,omitempty"`
 	// GPUHoursUncertain is true if a pod, or the end of one, can be missing from the record.

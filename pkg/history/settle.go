@@ -62,6 +62,9 @@ func (r *Record) Settle() {
 // AdvanceTo updates the queue time, the run time and the GPU-hours to their values at the given time.
 func (r *Record) AdvanceTo(now time.Time) {
 	r.Summary.AdvanceTo(now)
+	if r.EndedUnobserved() {
+		r.LastSeen = r.EndTime(now)
+	}
 
 	// Pods can come and go during any gap, as when an elastic TrainJob scales up and down again.
 	t := r.Timeline(now)

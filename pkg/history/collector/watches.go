@@ -97,8 +97,9 @@ func (w *Watches) onClose(resource string) {
 
 // areWorking reports whether all watches deliver changes. The caller must hold w.mu.
 func (w *Watches) areWorking() bool {
+	isFirst := w.closed.IsZero() // The first watches follow a list, so they cannot have expired.
 	for _, opened := range w.opened {
-		if w.clock.Since(opened) < minWatchAge {
+		if !isFirst && w.clock.Since(opened) < minWatchAge {
 			return false
 		}
 	}
