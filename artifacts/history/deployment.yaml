@@ -44,8 +44,8 @@ spec:
         env:
         - name: GOMEMLIMIT
           value: 460MiB
-        # SQLite's directory for temporary files, such as large sorts.
-        - name: SQLITE_TMPDIR
+        # The root file system is read-only. Large sorts, backups and restores need temporary files.
+        - name: TMPDIR
           value: /data
         ports:
         - name: health

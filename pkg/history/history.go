@@ -146,6 +146,8 @@ type Record struct {
 	GPUHours float64 `json:"gpuHours,omitempty"`
 	// GPUHoursUncertain is true if a pod, or the end of one, can be missing from the record.
 	GPUHoursUncertain bool `json:"gpuHoursUncertain,omitempty"`
+	// Pruned names what the size limit has removed from the record, such as "pods". Later objects are stored again.
+	Pruned []string `json:"pruned,omitempty"`
 	// LogsHidden is true if Logs was removed because the user does not have permission to get pods/log.
 	LogsHidden bool `json:"logsHidden,omitempty"`
 }

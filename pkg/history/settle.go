@@ -68,7 +68,8 @@ func (r *Record) AdvanceTo(now time.Time) {
 
 	// Pods can come and go during any gap, as when an elastic TrainJob scales up and down again.
 	t := r.Timeline(now)
-	lacksPods := len(r.Pods) >= MaxObjects || slices.ContainsFunc(t.Attempts, func(a timeline.Attempt) bool { return len(a.Rows) == 0 })
+	droppedPods := len(r.Pods) >= MaxObjects || slices.Contains(r.Pruned, "pods")
+	lacksPods := droppedPods || slices.ContainsFunc(t.Attempts, func(a timeline.Attempt) bool { return len(a.Rows) == 0 })
 	isIncomplete := r.Uncertain || len(r.Gaps) > 0 || lacksPods || t.IsIncomplete()
 	mayHaveGPUs := r.TrainJob.Status.Resources.GPUsPerNode > 0 || r.Runtime == "" // Only a placeholder has no runtime.
 	r.GPUHours = t.GPUHours

@@ -19,6 +19,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/postgres"
 )
 
 // runHistoryGuide runs the commands of docs/admin/history.md that start with one of the prefixes.
@@ -26,6 +27,49 @@ func runHistoryGuide(t *testing.T, admin harness.Shell, prefixes ...string) {
 	t.Helper()
 	for _, prefix := range prefixes {
 		admin.Run(t, harness.Commands(t, "admin/history.md", prefix))
+	}
+}
+
+// tryWithDatabase runs a command of docs/admin/history.md after the one that sets DATABASE, or with another database.
+func tryWithDatabase(t *testing.T, admin harness.Shell, database, prefix string) error {
+	t.Helper()
+	setup := harness.Commands(t, "admin/history.md", "DATABASE=")
+	if database != "" {
+		setup = fmt.Sprintf("DATABASE=%q\n", database)
+	}
+	out, err := admin.Try(t, setup+harness.Commands(t, "admin/history.md", prefix))
+	t.Log(out)
+	return err
+}
+
+const backupCommand = "kubectl -n trainjob-system exec deploy"
+
+func restoreHistory(t *testing.T, admin harness.Shell, database string, uid types.UID) {
+	t.Helper()
+	harness.Must(t, tryWithDatabase(t, admin, database, "kubectl -n trainjob-system exec -i"))
+	runHistoryGuide(t, admin, "kubectl -n trainjob-system rollout restart", "kubectl -n trainjob-system rollout status")
+	expectHistoryRecord(t, admin, uid)
+}
+
+// testHistoryInPostgreSQL restores the last backup to PostgreSQL, and a backup of that to a new database.
+func testHistoryInPostgreSQL(t *testing.T, admin harness.Shell, disk string, uid types.UID) {
+	server, err := postgres.Start(t.Context(), harness.SourceDir())
+	harness.Must(t, err)
+	t.Cleanup(func() { harness.Must(t, server.Stop()) })
+
+	for _, name := range []string{"first", "second"} {
+		_, err := server.CreateDatabase(t.Context(), name)
+		harness.Must(t, err)
+		database := "postgres://test@/" + name + "?host=/data"
+		if name == "first" { // The nodes have no network access, so the pod finds the socket on its volume.
+			harness.Must(t, os.Link(server.Socket(), filepath.Join(disk, filepath.Base(server.Socket()))))
+		}
+
+		env.Kubectl(t, "-n", harness.SystemNamespace, "patch", "deploy/trainjob-history", "--type=json", "--patch",
+			`[{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--database=`+database+`"}]`)
+		runHistoryGuide(t, admin, "kubectl -n trainjob-system rollout status")
+		restoreHistory(t, admin, database, uid)
+		harness.Must(t, tryWithDatabase(t, admin, database, backupCommand))
 	}
 }
 
@@ -117,20 +161,20 @@ func TestHistoryServer(t *testing.T) {
 		}).
 		then("the history API returns the TrainJob and its pods", func(*scenario) { expectHistoryRecord(t, admin, uid) }).
 		when("the database is backed up, and then damaged", func(*scenario) {
-			runHistoryGuide(t, admin, "kubectl -n trainjob-system exec deploy")
+			harness.Must(t, tryWithDatabase(t, admin, "", backupCommand))
 			for _, file := range []string{"history.db", "history.db-wal"} {
 				harness.Must(t, os.WriteFile(filepath.Join(disk, file), []byte("damaged"), 0o600))
+			}
+			if err := tryWithDatabase(t, admin, "", backupCommand); err == nil {
+				t.Error("the backup of a damaged database has succeeded")
 			}
 			killHistoryServer(t, false)
 		}).
 		when("the server gets an empty volume, and is killed once more", func(*scenario) {
 			runHistoryGuide(t, admin, "kubectl -n trainjob-system delete")
-			installHistoryServer(t, admin)
+			disk = installHistoryServer(t, admin)
 			killHistoryServer(t, true)
 		}).
-		then("a restore brings the TrainJob back", func(*scenario) {
-			runHistoryGuide(t, admin,
-				"kubectl -n trainjob-system exec -i", "kubectl -n trainjob-system rollout restart", "kubectl -n trainjob-system rollout status")
-			expectHistoryRecord(t, admin, uid)
-		})
+		then("a restore of the previous backup brings the TrainJob back", func(*scenario) { restoreHistory(t, admin, "", uid) }).
+		then("the same commands work with PostgreSQL", func(*scenario) { testHistoryInPostgreSQL(t, admin, disk, uid) })
 }

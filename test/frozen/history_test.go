@@ -30,7 +30,10 @@ func TestFrozenBackup(t *testing.T) {
 
 	ForEachRecording(t, func(t *testing.T, r Recording) {
 		database := filepath.Join(t.TempDir(), "history.db")
-		_, err := store.Restore(t.Context(), database, t.TempDir(), bytes.NewReader(r.Read(t, SQLiteFile)), nil)
+		db, err := store.Open(t.Context(), database) // as the server does
+		must(t, err)
+		must(t, db.Close())
+		_, err = store.Restore(t.Context(), database, t.TempDir(), bytes.NewReader(r.Read(t, SQLiteFile)), nil)
 		must(t, err)
 		testDatabase(t, r, database, SQLiteRecordsFile)
 	})

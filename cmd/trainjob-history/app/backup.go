@@ -2,12 +2,14 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 	"k8s.io/apimachinery/pkg/types"
 	cliflag "k8s.io/component-base/cli/flag"
 
@@ -19,10 +21,10 @@ func newBackupCommand() *cobra.Command {
 	options := NewOptions()
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Back up the SQLite database",
-		Long: `Write a consistent copy of the SQLite database to FILE, which must not exist. If FILE
-is -, write the copy to standard output. You can run this command while the history
-server is running.
+		Short: "Back up the database",
+		Long: `Write a consistent copy of the SQLite or PostgreSQL database to FILE, which must not
+exist. If FILE is -, write the copy to standard output. You can run this command
+while the history server is running. It fails if the database is damaged.
 
 Examples:
   # Back up a local database
@@ -30,12 +32,16 @@ Examples:
 
   # Back up the database of a history server that runs in the cluster
   kubectl exec -n trainjob-system deploy/trainjob-history -- \
-    /trainjob-history backup --database /data/history.db - >history.db`,
+    /trainjob-history backup --database /data/history.db - >history.new && mv history.new history.db`,
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] != "-" {
 				return store.Backup(cmd.Context(), options.Database, args[0])
+			}
+
+			if out, isFile := cmd.OutOrStdout().(*os.File); isFile && term.IsTerminal(int(out.Fd())) {
+				return errors.New("standard output is a terminal, which would corrupt the backup: redirect it, and omit -t from kubectl exec")
 			}
 
 			return store.StreamBackup(cmd.Context(), options.Database, cmd.OutOrStdout())
@@ -56,15 +62,12 @@ func newRestoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Add the records of a backup to the database",
-		Long: `Add the records of the backup FILE to the database, which can be SQLite or PostgreSQL.
-If FILE is -, read the backup from standard input. Nothing is removed. You can run
-this command while the history server is running. Restart the server afterward.`,
+		Long: `Add the records of the backup FILE to a SQLite or PostgreSQL database that the history
+server has created. If FILE is -, read the backup from standard input. Nothing is
+removed. You can run this command while the server is running. Restart it afterward.`,
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := store.ValidateDatabase(options.Database); err != nil {
-				return fmt.Errorf("invalid --database: %w", err)
-			}
 			uids, err := currentNamespaceUIDs(cmd.Context(), options, adopt)
 			if err != nil {
 				return err
@@ -75,7 +78,7 @@ this command while the history server is running. Restart the server afterward.`
 			}
 			defer backup.Close()
 
-			// The database's volume is the only writable directory of the pod.
+			// The database's volume can be the only writable directory of the pod.
 			tempDir := filepath.Dir(options.Database)
 			if store.IsURL(options.Database) {
 				tempDir = os.TempDir()

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/trainjob/controller/pkg/history"
 )
 
@@ -99,6 +101,46 @@ func TestBackupRejectsOtherFiles(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Whichever page is damaged, a backup either fails without output, or has every record.
+func TestBackupOfDamagedDatabase(t *testing.T) {
+	const pageSize = 4096
+	whole, original := backupOf(t, newChange("a", 1, withEvents(2, 3*pageSize)))
+
+	for page := range len(whole) / pageSize {
+		damaged := bytes.Clone(whole)
+		clear(damaged[page*pageSize:][:pageSize])
+		database := filepath.Join(t.TempDir(), "history.db")
+		must(t, os.WriteFile(database, damaged, 0o600))
+
+		var backup bytes.Buffer
+		if err := StreamBackup(t.Context(), database, &backup); err != nil {
+			if backup.Len() > 0 {
+				t.Errorf("page %d: got %d bytes and the error %v, want no output", page+1, backup.Len(), err)
+			}
+			continue
+		}
+
+		target := filepath.Join(t.TempDir(), "history.db")
+		s := openStore(t, target)
+		_, err := restore(t, target, backup.Bytes(), nil)
+		must(t, err)
+		if diff := cmp.Diff(mustGetRecord(t, original, "a-uid"), mustGetRecord(t, s, "a-uid")); diff != "" {
+			t.Errorf("page %d: unexpected record (-want +got):\n%s", page+1, diff)
+		}
+	}
+}
+
+func TestBackupOfOtherPostgreSQLSchema(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, database string) {
+		_, err := openStore(t, database).writer.ExecContext(t.Context(), "INSERT INTO migrations (version_id, is_applied) VALUES (1000, true)")
+		must(t, err)
+		// A copy of SQLite's pages has every table, but a conversion would miss the unknown ones.
+		if err := StreamBackup(t.Context(), database, io.Discard); strings.Contains(fmt.Sprint(err), "version 1000") != IsURL(database) {
+			t.Errorf("got error %v, want one about the version only for PostgreSQL", err)
+		}
+	})
 }
 
 func TestBackupOfStoppedServer(t *testing.T) {

@@ -158,16 +158,3 @@ func TestBackupDuringWrites(t *testing.T) {
 		t.Error("Backup() to an existing file succeeded, want an error")
 	}
 }
-
-func TestBackupPostgreSQL(t *testing.T) {
-	if postgresErr != nil {
-		t.Skip(postgresErr)
-	}
-	database, err := server.CreateDatabase(t.Context(), fmt.Sprintf("backup%d", databases.Add(1)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := Backup(t.Context(), database, "history.db"); !errors.Is(err, ErrBackupUnsupported) {
-		t.Errorf("got error %v, want ErrBackupUnsupported", err)
-	}
-}

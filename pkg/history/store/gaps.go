@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"time"
 
@@ -32,11 +31,6 @@ func (s *Store) WatchedUntil(ctx context.Context) (time.Time, error) {
 type period struct {
 	since time.Time
 	until time.Time
-}
-
-// querier is a database or a transaction.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
 // readWatched returns the periods that end at or after the given time, ordered by their start.
@@ -77,13 +71,4 @@ func readGaps(ctx context.Context, db querier, job *history.Summary) ([]timeline
 	}
 
 	return gaps, err
-}
-
-// copyWatched adds the watched periods of a backup.
-func (s *Store) copyWatched(ctx context.Context, source *Store) error {
-	periods, err := readWatched(ctx, source.reader, time.Time{})
-	for _, p := range periods {
-		err = cmp.Or(err, s.RecordWatched(ctx, p.since, p.until))
-	}
-	return err
 }

@@ -141,8 +141,8 @@ func TestPurgeLargeLiveRecords(t *testing.T) {
 		if n, err := s.Purge(t.Context(), retention, builders.Time(100)); n != 0 || err != nil {
 			t.Errorf("Purge() = %d, %v; want 0", n, err)
 		}
-		if size, err := s.Size(t.Context()); size > retention.Bytes || err != nil {
-			t.Errorf("Size() = %d, %v; want at most %d", size, err, retention.Bytes)
+		if size := storedBytes(t, s); size > retention.Bytes {
+			t.Errorf("got %d bytes, want at most %d", size, retention.Bytes)
 		}
 		if large, small := mustGetRecord(t, s, "large-0-uid"), mustGetRecord(t, s, "small-0-uid"); len(large.Events) != 0 || len(small.Events) != 1 {
 			t.Errorf("got %d events in the large record and %d in the small record, want 0 and 1", len(large.Events), len(small.Events))

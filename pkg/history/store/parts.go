@@ -27,7 +27,12 @@ const (
 	kindLog           kind = 7
 	kindProgressPoint kind = 8
 	kindSnapshot      kind = 9
+	// kindPruned has the name of a kind that the size limit has removed from the record.
+	kindPruned kind = 10
 )
+
+// prunedNames maps the names of kindPruned to the values of history.Record.Pruned.
+var prunedNames = map[string]string{"3": "Jobs", "4": "pods", "5": "events", "6": "state changes", "7": "logs", "8": "metrics"}
 
 // objectRow is a row in the parts table. It holds one JSON-encoded object that belongs to a TrainJob.
 type objectRow struct {
@@ -121,6 +126,8 @@ func (p *objectRow) decodeInto(record *history.Record) error {
 		return unmarshalAndAppend(&record.Logs, p.data)
 	case kindProgressPoint:
 		return unmarshalAndAppend(&record.ProgressHistory, p.data)
+	case kindPruned:
+		record.Pruned = append(record.Pruned, prunedNames[p.name])
 	}
 
 	return nil // ignore kinds that were written by a newer release

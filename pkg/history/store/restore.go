@@ -9,19 +9,24 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Restore adds the records of a backup to the database, and returns their number. The backup can be
+// Restore adds the records of a backup to an existing database, and returns their number. The backup can be
 // from any earlier version, and a history server can use the database meanwhile. Restore removes
 // nothing and never replaces an object with an older version, so it is safe to repeat.
 //
 // adopt maps the names of namespaces to their current UIDs, and gives each of them the records of
 // the last namespace with that name in the backup. Restore needs space for a copy of the backup in tempDir.
 func Restore(ctx context.Context, database, tempDir string, backup io.Reader, adopt map[string]types.UID) (restored int, err error) {
+	existing, err := openExisting(ctx, database)
+	if err != nil {
+		return 0, err
+	}
+	_ = existing.Close() // It was only read.
+
 	// The name is constant, so that a restore removes the copy of one that was killed.
 	dir := filepath.Join(tempDir, "trainjob-history-restore")
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
@@ -48,10 +53,12 @@ func Restore(ctx context.Context, database, tempDir string, backup io.Reader, ad
 	}
 	defer func() { err = errors.Join(err, target.Close()) }()
 
-	if err := target.copyWatched(ctx, source); err != nil {
-		return 0, err
+	// The rows of the other tables do not refer to records, whose IDs change.
+	err = target.copyTables(ctx, source.reader, source.reader, dataTablesSQL+" AND name NOT IN ('jobs', 'parts')")
+	if err == nil {
+		restored, err = target.copyRecords(ctx, source)
 	}
-	if restored, err = target.copyRecords(ctx, source); err != nil {
+	if err != nil {
 		return restored, fmt.Errorf("failed after %d records, so repeat the restore: %w", restored, err)
 	}
 
@@ -94,7 +101,7 @@ func openCopy(ctx context.Context, file string, backup io.Reader) (*Store, error
 
 // verifyFile returns an error unless file is a complete and undamaged history database.
 func verifyFile(ctx context.Context, file string, size int64) error {
-	db, err := openHistoryFile(ctx, file)
+	db, err := openHistory(ctx, file)
 	if err != nil {
 		return err
 	}
@@ -117,13 +124,23 @@ func verifyFile(ctx context.Context, file string, size int64) error {
 	return nil
 }
 
-// lastNamespaceUID returns the UID of the last namespace with the given name that has records.
-// Earlier namespaces with that name can have belonged to other teams.
+// SetNamespace records that a name belongs to the namespace with the given UID, for lastNamespaceUID.
+func (s *Store) SetNamespace(ctx context.Context, name string, uid types.UID) error {
+	_, err := s.writer.ExecContext(ctx,
+		"INSERT INTO namespaces (name, uid) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET uid = $2 WHERE namespaces.uid <> $2", name, string(uid))
+	return err
+}
+
+// lastNamespaceUID returns the UID of the last namespace with the given name, which must have records.
+// Earlier namespaces with that name can have belonged to other teams. If SetNamespace has never
+// been called for the name, as in the backup of an earlier version, the newest record decides.
 func (s *Store) lastNamespaceUID(ctx context.Context, name string) (uid string, err error) {
-	err = s.reader.QueryRowContext(ctx,
-		"SELECT namespace_uid FROM jobs WHERE namespace = $1 AND namespace_uid <> '' ORDER BY created DESC, id DESC LIMIT 1", name).Scan(&uid)
+	err = s.reader.QueryRowContext(ctx, `SELECT namespace_uid FROM jobs LEFT JOIN namespaces ON namespaces.name = namespace
+	  WHERE namespace = $1 AND namespace_uid <> '' AND COALESCE(namespaces.uid, '') IN ('', namespace_uid)
+	  ORDER BY created DESC, id DESC LIMIT 1`, name).Scan(&uid)
 	if errors.Is(err, sql.ErrNoRows) {
-		return "", fmt.Errorf("cannot adopt namespace %q: the backup has no records of it. Correct the name, or omit it", name)
+		return "", fmt.Errorf("cannot adopt namespace %q: the backup has no records of the last namespace with that name. "+
+			"Correct the name, or omit it", name)
 	}
 	return uid, wrapReadError(err)
 }
@@ -166,27 +183,18 @@ func (s *Store) copyRecords(ctx context.Context, source *Store) (copied int, err
 
 // upsertColumnsSQL returns the statement that inserts a row of jobs, or replaces an older version of it.
 func upsertColumnsSQL(columns []string) string {
-	var values, updates []string
-	for i, column := range columns {
-		values = append(values, "$"+strconv.Itoa(i+1))
+	var updates []string
+	for _, column := range columns {
 		updates = append(updates, column+" = excluded."+column)
 	}
-
-	return fmt.Sprintf("INSERT INTO jobs (%s) VALUES (%s) ON CONFLICT (uid) DO UPDATE SET %s WHERE excluded.version > jobs.version",
-		strings.Join(columns, ", "), strings.Join(values, ", "), strings.Join(updates, ", "))
+	return insertSQL("jobs", columns) + " ON CONFLICT (uid) DO UPDATE SET " + strings.Join(updates, ", ") + " WHERE excluded.version > jobs.version"
 }
 
 // copyRecord copies the record with the given ID in source. A server that started with an empty
 // database has already recorded the TrainJobs that still exist, and their earlier objects are added.
 func (w *rowWriter) copyRecord(ctx context.Context, source *Store, id string, columns []string) error {
-	var uid types.UID
-	values := make([]any, len(columns))
-	pointers := []any{&uid}
-	for i := range values {
-		pointers = append(pointers, &values[i])
-	}
-
-	err := source.reader.QueryRowContext(ctx, "SELECT uid, "+strings.Join(columns, ", ")+" FROM jobs WHERE id = $1", id).Scan(pointers...)
+	row := source.reader.QueryRowContext(ctx, "SELECT "+strings.Join(columns, ", ")+" FROM jobs WHERE id = $1", id)
+	values, err := scanValues(row.Scan, len(columns))
 	if err != nil {
 		return wrapReadError(err)
 	}
@@ -212,5 +220,5 @@ func (w *rowWriter) copyRecord(ctx context.Context, source *Store, id string, co
 		return wrapReadError(err)
 	}
 
-	return w.writeObjects(ctx, uid, objects)
+	return w.writeObjects(ctx, types.UID(fmt.Sprint(values[slices.Index(columns, "uid")])), objects)
 }

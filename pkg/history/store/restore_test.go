@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,10 +26,14 @@ func backupOf(t *testing.T, changes ...history.Change) ([]byte, *Store) {
 	database := filepath.Join(t.TempDir(), "history.db")
 	s := openStore(t, database)
 	mustWrite(t, s, changes...)
+	return mustBackUp(t, database), s
+}
 
+func mustBackUp(t *testing.T, database string) []byte {
+	t.Helper()
 	var backup bytes.Buffer
 	must(t, StreamBackup(t.Context(), database, &backup))
-	return backup.Bytes(), s
+	return backup.Bytes()
 }
 
 // restore restores a backup, and fails the test if a temporary file remains.
@@ -47,7 +52,9 @@ func withPod(name string) func(*history.Change) {
 	return func(c *history.Change) { c.Pods = []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: name}}} }
 }
 
-func TestRestore(t *testing.T) {
+func TestRestore(t *testing.T) { forEachDatabase(t, testRestoreFrom) }
+
+func testRestoreFrom(t *testing.T, source string) {
 	changes := []history.Change{newChange("running", 1, withPod("first-attempt"))}
 	for i := range batchSize + 1 {
 		changes = append(changes, newChange(fmt.Sprint("old-", i), 1, withPod("pod"), withDeletion(history.DeletionReasonUnknown, 9),
@@ -57,7 +64,10 @@ func TestRestore(t *testing.T) {
 				c.Logs = []history.Log{{Pod: "pod", Text: "naïve\x00"}}
 			}))
 	}
-	backup, original := backupOf(t, changes...)
+	original := openStore(t, source)
+	mustWrite(t, original, changes...)
+	must(t, original.SetNamespace(t.Context(), "team", "team-uid"))
+	backup := mustBackUp(t, source)
 
 	forEachDatabase(t, func(t *testing.T, database string) {
 		// A server has started with an empty database, and keeps it open.
@@ -74,6 +84,9 @@ func TestRestore(t *testing.T) {
 			if diff := cmp.Diff(mustGetRecord(t, original, c.UID), mustGetRecord(t, s, c.UID)); diff != "" {
 				t.Fatalf("unexpected record (-want +got):\n%s", diff)
 			}
+		}
+		if uids, err := scanStrings(s.reader.QueryContext(t.Context(), "SELECT uid FROM namespaces")); len(uids) != 1 {
+			t.Errorf("got the namespaces %q (error: %v), want the one in the backup", uids, err)
 		}
 		mustGetRecord(t, s, "new-uid")
 		if running := mustGetRecord(t, s, "running-uid"); running.Restarts != 1 || len(running.Pods) != 2 || running.TrainJob.ResourceVersion != "2" {
@@ -106,15 +119,32 @@ func TestRestoreRejectsInvalidBackups(t *testing.T) {
 		"from a newer version":  {backup: []byte(readDir(t, filepath.Dir(newer))["newer.db"]), want: "schema version 1000"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			if _, err := restore(t, filepath.Join(dir, "history.db"), test.backup, nil); err == nil || !strings.Contains(err.Error(), test.want) {
+			database := filepath.Join(t.TempDir(), "history.db")
+			target := openStore(t, database)
+			if _, err := restore(t, database, test.backup, nil); err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("got error %v, want it to contain %q", err, test.want)
 			}
-			if files := readDir(t, dir); len(files) > 0 {
-				t.Errorf("the restore has created %d files, want none", len(files))
+			if names := listNames(t, target); len(names) > 0 {
+				t.Errorf("the restore has added %v, want nothing", names)
 			}
 		})
 	}
+}
+
+func TestMistypedDatabase(t *testing.T) {
+	backup, _ := backupOf(t, newChange("a", 1))
+	forEachDatabase(t, func(t *testing.T, database string) {
+		_, restoreErr := restore(t, database, backup, nil)
+		// The backup would succeed if the restore had created the database.
+		for _, err := range []error{restoreErr, StreamBackup(t.Context(), database, io.Discard)} {
+			if err == nil || !strings.Contains(err.Error(), "invalid --database") {
+				t.Errorf("got error %v, want one about --database", err)
+			}
+		}
+		if _, err := os.Stat(database); err == nil {
+			t.Error("the restore has created a file")
+		}
+	})
 }
 
 func TestRestoreAdoptsNamespaces(t *testing.T) {
@@ -153,6 +183,27 @@ func TestRestoreAdoptsNamespaces(t *testing.T) {
 			_, err = restore(t, database, backup, map[string]types.UID{"team": "rebuilt"})
 			must(t, err)
 			expectOwners("rebuilt", "earlier", "other")
+		}
+	})
+}
+
+func TestRestoreAdoptsOnlyTheLastOwnersRecords(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, database string) {
+		s := openStore(t, database)
+		mustWrite(t, s, newChange("a", 1, withNamespace("team", "of-a")))
+		must(t, s.SetNamespace(t.Context(), "team", "of-a"))
+		ofA := mustBackUp(t, database)
+		must(t, s.SetNamespace(t.Context(), "team", "of-b"))
+
+		adopt := map[string]types.UID{"team": "rebuilt"}
+		_, err := restore(t, database, mustBackUp(t, database), adopt)
+		if got := mustGetRecord(t, s, "a-uid").NamespaceUID; got != "of-a" || !strings.Contains(fmt.Sprint(err), "cannot adopt") {
+			t.Errorf("got the owner %q and the error %v, want team B not to adopt the record of team A", got, err)
+		}
+
+		_, err = restore(t, database, ofA, adopt)
+		if got := mustGetRecord(t, s, "a-uid").NamespaceUID; got != "rebuilt" || err != nil {
+			t.Errorf("got the owner %q and the error %v, want team A to adopt its record", got, err)
 		}
 	})
 }

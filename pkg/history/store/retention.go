@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/metrics"
 )
 
@@ -37,13 +38,22 @@ type namespaceUsage struct {
 // batchSize is the number of records to delete per transaction, so that other writes can interleave.
 const batchSize = 200
 
+// pruneSteps lists, as SQL, the kinds of objects that the record of an existing TrainJob loses first
+// and second. It always keeps the TrainJob, the JobSet and the snapshot, which the collector limits.
+var pruneSteps = []string{
+	fmt.Sprintf("%d, %d, %d, %d", kindBatchJob, kindPod, kindEvent, kindProgressPoint),
+	fmt.Sprintf("%d, %d", kindTransition, kindLog),
+}
+
+// noKinds is a list of kinds that matches no object.
+const noKinds = "0"
+
 // Purge enforces the retention limits and returns the number of deleted records. If a namespace
 // exceeds its limit, the records of deleted TrainJobs are removed in order of deletion time. If it
-// still exceeds the limit, the largest remaining records are pruned so that only the TrainJob
-// object remains, starting with finished TrainJobs.
+// still exceeds the limit, the largest remaining records are pruned, starting with finished TrainJobs.
 func (s *Store) Purge(ctx context.Context, retention Retention, now time.Time) (deleted int, err error) {
 	if retention.Age > 0 {
-		deleted, _, err = s.purgeRecords(ctx, "age",
+		deleted, _, err = s.purgeRecords(ctx, "age", noKinds,
 			"SELECT id FROM jobs WHERE deletion_reason <> '' AND deleted < $1", timeToMicros(now.Add(-retention.Age)))
 		if err != nil {
 			return deleted, err
@@ -62,20 +72,24 @@ func (s *Store) Purge(ctx context.Context, retention Retention, now time.Time) (
 			continue
 		}
 
-		n, pruned, err := s.purgeRecords(ctx, "size", `SELECT id FROM (
-		  SELECT id, deleted,
-		    SUM(size) OVER (ORDER BY deleted > 0, deleted DESC, finished > 0, CASE deleted WHEN 0 THEN size END, id DESC) AS bytes
-		  FROM jobs WHERE namespace = $1 AND namespace_uid = $2
-		) AS totals WHERE bytes > $3 AND (deleted > 0 OR EXISTS (SELECT 1 FROM parts WHERE job = totals.id AND kind <> $4))`,
-			u.namespace, u.namespaceUID, limit, kindTrainJob)
-		deleted += n
 		shrunk = true
-		if err != nil {
-			return deleted, err
-		}
-
-		if pruned > 0 {
-			metrics.Dropped.WithLabelValues(u.namespace, metrics.ReasonStorageLimit).Add(float64(pruned))
+		earlier := noKinds
+		for _, kinds := range pruneSteps {
+			// A placeholder has no runtime. Its deletion time is only when the server found its events.
+			n, pruned, err := s.purgeRecords(ctx, "size", kinds, `SELECT id FROM (
+			  SELECT id, deleted, SUM(size) OVER (ORDER BY deleted > 0, CASE runtime WHEN '' THEN created ELSE deleted END DESC,
+			    finished > 0, CASE deleted WHEN 0 THEN size END, id DESC) AS bytes
+			  FROM jobs WHERE namespace = $1 AND namespace_uid = $2
+			) AS totals WHERE bytes > $3 AND (deleted > 0 OR (EXISTS (SELECT 1 FROM parts WHERE job = totals.id AND kind IN (`+kinds+`))
+			  AND NOT EXISTS (SELECT 1 FROM parts WHERE job = totals.id AND kind IN (`+earlier+`))))`, u.namespace, u.namespaceUID, limit)
+			deleted += n
+			if err != nil {
+				return deleted, err
+			}
+			if pruned > 0 {
+				metrics.Dropped.WithLabelValues(u.namespace, metrics.ReasonStorageLimit).Add(float64(pruned))
+			}
+			earlier = kinds
 		}
 	}
 
@@ -137,16 +151,10 @@ func (s *Store) queryUsage(ctx context.Context) ([]namespaceUsage, error) {
 	return all, wrapReadError(rows.Err())
 }
 
-// Size returns the estimated size of all records in bytes. The retention limits apply to this estimate.
-func (s *Store) Size(ctx context.Context) (n int64, err error) {
-	err = s.reader.QueryRowContext(ctx, "SELECT COALESCE(SUM(size), 0) FROM jobs").Scan(&n)
-	return n, wrapReadError(err)
-}
-
 // purgeRecords deletes the records selected by query, which must return their IDs. If a TrainJob
-// still exists, its record is pruned instead, keeping only the TrainJob object. limit is the name
-// of the exceeded limit, which is reported in metrics.
-func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...any) (deleted, pruned int, err error) {
+// still exists, its record only loses the given kinds of objects. limit is the name of the exceeded
+// limit, which is reported in metrics.
+func (s *Store) purgeRecords(ctx context.Context, limit, kinds, query string, args ...any) (deleted, pruned int, err error) {
 	all, err := scanStrings(s.reader.QueryContext(ctx, query, args...))
 	if err != nil {
 		return 0, 0, wrapReadError(err)
@@ -156,13 +164,24 @@ func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...a
 		in := " IN (" + strings.Join(ids, ", ") + ")"
 		var deletedIDs, prunedIDs []string
 		err := s.inTx(ctx, func(tx *sql.Tx) (err error) {
+			// Note what is removed, for wasPurged and for history.Record.Pruned.
+			_, err = tx.ExecContext(ctx, fmt.Sprintf(`
+			  INSERT INTO namespaces (name, purged_until)
+			    SELECT namespace, MAX(deleted) FROM jobs WHERE id %[1]s GROUP BY namespace ORDER BY namespace
+			    ON CONFLICT (name) DO UPDATE SET purged_until = excluded.purged_until WHERE excluded.purged_until > namespaces.purged_until;
+			  INSERT INTO parts (job, kind, name, version, time, data) SELECT job, %[3]d, CAST(kind AS TEXT), 0, 0, '{}'
+			    FROM parts WHERE job %[1]s AND kind IN (%[2]s) GROUP BY job, kind ON CONFLICT DO NOTHING`, in, kinds, kindPruned))
+			if err != nil {
+				return err
+			}
+
 			deletedIDs, err = scanStrings(tx.QueryContext(ctx, "DELETE FROM jobs WHERE deleted > 0 AND id"+in+" RETURNING id"))
 			if err != nil {
 				return err
 			}
 
 			_, err = tx.ExecContext(ctx,
-				"DELETE FROM parts WHERE job"+in+" AND (kind <> $1 OR NOT EXISTS (SELECT 1 FROM jobs WHERE id = parts.job))", kindTrainJob)
+				"DELETE FROM parts WHERE job"+in+" AND (kind IN ("+kinds+") OR NOT EXISTS (SELECT 1 FROM jobs WHERE id = parts.job))")
 			if err != nil {
 				return err
 			}
@@ -180,6 +199,18 @@ func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...a
 	}
 
 	return deleted, pruned, nil
+}
+
+// lateEventDelay is how long after the observed deletion of a TrainJob its last event can be created,
+// including clock skew.
+const lateEventDelay = time.Minute
+
+// wasPurged reports whether the events of a placeholder are as old as a record that has been purged.
+// Events outlive a purge, and must not bring the record back after a restart.
+func (w *rowWriter) wasPurged(ctx context.Context, placeholder *history.Summary) (purged bool, err error) {
+	err = w.tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM namespaces WHERE name = $1 AND purged_until > $2)",
+		placeholder.Namespace, timeToMicros(placeholder.Created.Add(-lateEventDelay))).Scan(&purged)
+	return purged, err
 }
 
 // scanStrings returns the values of a single-column result set and closes it.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -26,6 +28,18 @@ func listNames(t *testing.T, s *Store) sets.Set[string] {
 		all.Insert(job.Name)
 	}
 	return all
+}
+
+func storedBytes(t *testing.T, s *Store) (n int64) {
+	t.Helper()
+	must(t, s.reader.QueryRowContext(t.Context(), "SELECT SUM(size) FROM jobs").Scan(&n))
+	return n
+}
+
+func mustPurge(t *testing.T, s *Store, retention Retention) {
+	t.Helper()
+	_, err := s.Purge(t.Context(), retention, builders.Time(3600))
+	must(t, err)
 }
 
 func withSnapshot(text string) func(*history.Change) {
@@ -73,16 +87,12 @@ func TestPurgeBySize(t *testing.T) {
 			}))
 		}
 		mustWrite(t, s, changes...)
-		before, err := s.Size(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		before := storedBytes(t, s)
 		if _, err := s.Purge(t.Context(), Retention{Bytes: before / 2}, builders.Time(10_000)); err != nil {
 			t.Fatal(err)
 		}
-		after, err := s.Size(t.Context())
-		if err != nil || after > before/2 || after < before/5 {
-			t.Errorf("got %d of %d bytes remaining (error: %v), want about half", after, before, err)
+		if after := storedBytes(t, s); after > before/2 || after < before/5 {
+			t.Errorf("got %d of %d bytes remaining, want about half", after, before)
 		}
 		if left := listNames(t, s); !left.Has("job-999") || left.Has("job-0") || !left.Has("running") {
 			t.Errorf("got TrainJobs %v, want them to include running and job-999 but not job-0", sets.List(left))
@@ -94,6 +104,83 @@ func TestPurgeBySize(t *testing.T) {
 		if left := listNames(t, s); !left.Equal(sets.New("running")) {
 			t.Errorf("got TrainJobs %v, want [running]", sets.List(left))
 		}
+	})
+}
+
+// placeholder returns what a server that starts after an hour writes for the event of a deleted TrainJob.
+func placeholder(name string, eventSeconds int) history.Change {
+	return newChange(name, 0, withDeletion(history.DeletionReasonUnknown, 3600), withEvents(1, 100), func(c *history.Change) {
+		c.FromEvents, c.Summary.Runtime, c.Summary.Created = true, "", builders.Time(eventSeconds)
+	})
+}
+
+func TestPurgedRecordsDoNotReturn(t *testing.T) {
+	var records, placeholders []history.Change
+	for i := range 36 {
+		name := fmt.Sprint("job-", i)
+		records = append(records, newChange(name, 1, withDeletion(history.DeletionReasonTTLExpired, 10+i), withEvents(2, 10_000)))
+		placeholders = append(placeholders, placeholder(name, 12+i)) // The last event follows the deletion.
+	}
+	bySize := Retention{NamespaceBytes: 300_000}
+
+	for name, retention := range map[string]Retention{"size": bySize, "age": {Age: time.Hour - 33*time.Second}} {
+		t.Run(name, func(t *testing.T) {
+			forEachDatabase(t, func(t *testing.T, database string) {
+				s := openStore(t, database)
+				mustWrite(t, s, records...)
+				mustPurge(t, s, retention)
+				want := listNames(t, s).Insert("missed")
+
+				mustWrite(t, s, append(placeholders, placeholder("missed", 3000))...)
+				mustPurge(t, s, retention)
+				if got := listNames(t, s); len(got) != 14 || !got.Equal(want) {
+					t.Errorf("got %v, want the 13 newest records and the missed TrainJob: %v", sets.List(got), sets.List(want))
+				}
+			})
+		})
+	}
+
+	t.Run("a new database has placeholders before the restore", func(t *testing.T) {
+		backup, original := backupOf(t, records[23:]...)
+		forEachDatabase(t, func(t *testing.T, database string) {
+			s := openStore(t, database)
+			mustWrite(t, s, placeholders...)
+			_, err := restore(t, database, backup, nil)
+			must(t, err)
+			mustPurge(t, s, bySize)
+			if lost := listNames(t, original).Difference(listNames(t, s)); len(lost) > 0 {
+				t.Errorf("placeholders have displaced the records %v", sets.List(lost))
+			}
+		})
+	})
+}
+
+func TestPruneExistingTrainJob(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, database string) {
+		s := openStore(t, database)
+		mustWrite(t, s, newChange("a", 1, withSnapshot("x"), withPod("pod"), withEvents(2, 100_000), func(c *history.Change) {
+			c.JobSet = builders.JobSet(c.TrainJob)
+			c.Jobs = []batchv1.Job{{}}
+			c.ProgressHistory = []history.ProgressPoint{{Time: builders.Time(5)}}
+			c.Transitions = []history.Transition{{Time: builders.Time(3)}}
+			c.Logs = []history.Log{{Text: "out of memory"}}
+		}))
+		want := mustGetRecord(t, s, "a-uid")
+		expectAfterPurge := func(limit int64) {
+			t.Helper()
+			mustPurge(t, s, Retention{NamespaceBytes: limit})
+			if diff := cmp.Diff(want, mustGetRecord(t, s, "a-uid")); diff != "" {
+				t.Errorf("unexpected record with a limit of %d bytes (-want +got):\n%s", limit, diff)
+			}
+		}
+
+		want.Jobs, want.Pods, want.Events, want.ProgressHistory = nil, nil, nil, nil
+		want.Pruned = []string{"Jobs", "pods", "events", "metrics"}
+		expectAfterPurge(100_000)
+
+		want.Transitions, want.Logs = nil, nil
+		want.Pruned = []string{"Jobs", "pods", "events", "state changes", "logs", "metrics"}
+		expectAfterPurge(1)
 	})
 }
 

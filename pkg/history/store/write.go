@@ -145,6 +145,10 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 	// A tenant can write an event with the UID of another tenant's TrainJob, before or after that TrainJob is recorded.
 	isForeign := namespace != r.Summary.Namespace || namespaceUID != string(r.Summary.NamespaceUID)
 	switch {
+	case errors.Is(err, sql.ErrNoRows) && r.FromEvents:
+		if purged, err := w.wasPurged(ctx, &r.Summary); purged || err != nil {
+			return err
+		}
 	case errors.Is(err, sql.ErrNoRows):
 	case err != nil:
 		return err

@@ -96,7 +96,10 @@ func newDiffView(records [2]*history.Record, now time.Time) *diffView {
 	}
 
 	for _, name := range metricNames(runs[:]...) {
-		v.Metrics = append(v.Metrics, fieldDiff{Name: name, Values: [2]string{runs[0].last[name].Value, runs[1].last[name].Value}})
+		isPruned := func(i int) bool { return runs[i].last[name].Value == "" && slices.Contains(records[i].Pruned, "metrics") }
+		if !isPruned(0) && !isPruned(1) {
+			v.Metrics = append(v.Metrics, fieldDiff{Name: name, Values: [2]string{runs[0].last[name].Value, runs[1].last[name].Value}})
+		}
 	}
 
 	v.Documents = []documentDiff{
@@ -152,6 +155,7 @@ func compareFields(records [2]*history.Record) []fieldDiff {
 	add("Restarts", a.Mark()+fmt.Sprint(a.Restarts), b.Mark()+fmt.Sprint(b.Restarts))
 	add("Queue time", a.Mark()+formatSeconds(a.QueueSeconds), b.Mark()+formatSeconds(b.QueueSeconds))
 	add("Run time", a.Mark()+formatSeconds(a.RunSeconds), b.Mark()+formatSeconds(b.RunSeconds))
+	add("Removed by the size limit", strings.Join(a.Pruned, ", "), strings.Join(b.Pruned, ", "))
 
 	programA := getProgram(a)
 	programB := getProgram(b)

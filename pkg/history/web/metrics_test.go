@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/store"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -138,6 +140,24 @@ func TestCompareAdmitsItsLimits(t *testing.T) {
 		"Cannot be compared: for A, no runtime snapshot was recorded")
 	if strings.Contains(page, "No differences") {
 		t.Errorf("the page claims that there are no differences:\n%s", page)
+	}
+}
+
+func TestPrunedRecord(t *testing.T) {
+	pruned := makePopulatedChange(t, "a", "x")
+	pruned.Summary.Deleted, pruned.Summary.DeletionReason = time.Time{}, history.DeletionReasonNone
+	s := newTestServer(t, pruned)
+	if _, err := s.store.Purge(t.Context(), store.Retention{Bytes: 1}, builders.Time(1000)); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.store.Write(t.Context(), []history.Change{makePopulatedChange(t, "b", "x")}); err != nil {
+		t.Fatal(err)
+	}
+
+	expectTexts(t, s.get(t, "/jobs/a-uid", http.StatusOK), "removed earlier data from this record", "pods, events", "Runtime snapshot")
+	page := s.get(t, "/diff?job=a-uid&job=b-uid", http.StatusOK)
+	if got := findAll(page, `(.*) <span class="hidden">\(differs\)`); len(got) != 1 || !strings.Contains(got[0], "Removed by the size limit") {
+		t.Errorf("got the differences %q, want only what was removed", got)
 	}
 }
 

@@ -42,6 +42,7 @@ var templateFuncs = template.FuncMap{
 		}
 		return "Not deleted"
 	},
+	"join":            strings.Join,
 	"timestamp":       formatTimestamp,
 	"duration":        timeline.FormatDuration,
 	"seconds":         formatSeconds,

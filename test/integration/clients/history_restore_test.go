@@ -4,19 +4,20 @@ import (
 	"net/http"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
-// run runs a subcommand of trainjob-history with the server's database, as kubectl exec does.
+// run runs a subcommand of trainjob-history with the server's database, as kubectl exec does, unless args has another.
 func (server *historyServer) run(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	binary, err := harness.BuildBinary(t.Context(), "./cmd/trainjob-history", harness.RaceEnabled)
 	harness.Must(t, err)
 
-	cmd := exec.CommandContext(t.Context(), binary, append(args, "--database", filepath.Join(server.dir, "history.db"))...)
+	cmd := exec.CommandContext(t.Context(), binary, append([]string{"--database", filepath.Join(server.dir, "history.db")}, args...)...)
 	cmd.Env = append(cmd.Environ(), "KUBECONFIG="+filepath.Join(server.dir, "kubeconfig"))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -60,4 +61,28 @@ func TestHistoryRestoreInRebuiltCluster(t *testing.T) {
 		return r.Snapshot == old.Snapshot && !r.Deleted.IsZero()
 	})
 	server.waitUntil(t, team, "after", "no deletion", func(r *history.Record) bool { return r.Deleted.IsZero() })
+}
+
+func TestHistoryRestoreOfReusedNamespace(t *testing.T) {
+	t.Parallel()
+	const namespace = "reused-before-backup"
+	database := "--database=" + startPostgres(t)
+	server := startHistoryServer(t, t.TempDir(), database)
+	env.Kubectl(t, "create", "namespace", namespace)
+	server.createAndWaitForRecord(t, newTenant(t, namespace), "of-team-a")
+	env.DeleteNamespace(t, namespace)
+	env.Kubectl(t, "create", "namespace", namespace)
+
+	// Nothing shows when the server has seen the new namespace.
+	rebuilt := startHistoryServer(t, t.TempDir())
+	harness.Eventually(t, harness.Timeout, func() string {
+		backup := filepath.Join(t.TempDir(), "backup.db")
+		if out, err := server.run(t, "backup", backup, database); err != nil {
+			t.Fatalf("the backup failed: %v\n%s", err, out)
+		}
+		if out, _ := rebuilt.run(t, "restore", backup, "--adopt-namespaces", namespace); !strings.Contains(out, "cannot adopt") {
+			return "team B has adopted the records of team A: " + out
+		}
+		return ""
+	})
 }

@@ -49,7 +49,7 @@ spec:
         {{- end }}
         env:
         {{- include "trainjob-controller.goMemLimit" . | nindent 8 }}
-        - name: SQLITE_TMPDIR
+        - name: TMPDIR
           value: /data
         {{- with .extraEnv }}
         {{- toYaml . | nindent 8 }}
