@@ -122,7 +122,7 @@ func openExisting(ctx context.Context, database string) (*sql.DB, error) {
 		if !IsURL(database) {
 			flag += fmt.Sprintf(" %q", database)
 		}
-		return nil, fmt.Errorf("invalid %s: %w: start the history server, and use the same value", flag, err)
+		return nil, fmt.Errorf("invalid %s: %w: use the same value as the running history server", flag, err)
 	}
 
 	return db, nil
@@ -140,7 +140,7 @@ func openHistory(ctx context.Context, database string) (db *sql.DB, err error) {
 	}
 
 	if _, err := db.ExecContext(ctx, "SELECT 1 FROM migrations, jobs, parts LIMIT 0"); err != nil {
-		return nil, errors.Join(fmt.Errorf("failed to find the history: %w", err), db.Close())
+		return nil, errors.Join(fmt.Errorf("it is damaged, unreachable or not a history database: %w", err), db.Close())
 	}
 
 	return db, nil

@@ -39,13 +39,18 @@ func copyTable(ctx context.Context, source querier, target *sql.Tx, table string
 		return err
 	}
 
-	insert := insertSQL(table, columns) + " ON CONFLICT DO NOTHING"
+	insert, err := target.PrepareContext(ctx, insertSQL(table, columns)+" ON CONFLICT DO NOTHING")
+	if err != nil {
+		return err
+	}
+	defer insert.Close()
+
 	for rows.Next() {
 		values, err := scanValues(rows.Scan, len(columns))
 		if err != nil {
 			return err
 		}
-		if _, err := target.ExecContext(ctx, insert, values...); err != nil {
+		if _, err := insert.ExecContext(ctx, values...); err != nil {
 			return err
 		}
 	}

@@ -126,8 +126,8 @@ func verifyFile(ctx context.Context, file string, size int64) error {
 
 // SetNamespace records that a name belongs to the namespace with the given UID, for lastNamespaceUID.
 func (s *Store) SetNamespace(ctx context.Context, name string, uid types.UID) error {
-	_, err := s.writer.ExecContext(ctx,
-		"INSERT INTO namespaces (name, uid) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET uid = $2 WHERE namespaces.uid <> $2", name, string(uid))
+	_, err := s.writer.ExecContext(ctx, `INSERT INTO namespaces (name, uid) VALUES ($1, $2)
+	  ON CONFLICT (name) DO UPDATE SET uid = $2 WHERE namespaces.uid <> $2`, name, string(uid))
 	return err
 }
 
@@ -187,7 +187,8 @@ func upsertColumnsSQL(columns []string) string {
 	for _, column := range columns {
 		updates = append(updates, column+" = excluded."+column)
 	}
-	return insertSQL("jobs", columns) + " ON CONFLICT (uid) DO UPDATE SET " + strings.Join(updates, ", ") + " WHERE excluded.version > jobs.version"
+	return insertSQL("jobs", columns) + " ON CONFLICT (uid) DO UPDATE SET " + strings.Join(updates, ", ") +
+		" WHERE excluded.version > jobs.version"
 }
 
 // copyRecord copies the record with the given ID in source. A server that started with an empty
