@@ -96,7 +96,9 @@ func newDiffView(records [2]*history.Record, now time.Time) *diffView {
 	}
 
 	for _, name := range metricNames(runs[:]...) {
-		isPruned := func(i int) bool { return runs[i].last[name].Value == "" && slices.Contains(records[i].Pruned, "metrics") }
+		isPruned := func(i int) bool {
+			return runs[i].last[name].Value == "" && slices.Contains(records[i].Pruned, "metrics")
+		}
 		if !isPruned(0) && !isPruned(1) {
 			v.Metrics = append(v.Metrics, fieldDiff{Name: name, Values: [2]string{runs[0].last[name].Value, runs[1].last[name].Value}})
 		}
