@@ -12,11 +12,6 @@ import (
 // dataTablesSQL lists the tables of a SQLite database that hold the history.
 const dataTablesSQL = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%' AND name <> 'migrations'"
 
-// querier is a database or a transaction.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
-
 // copyTables adds the rows of the tables that tablesSQL finds in schema, except those whose keys s already has.
 func (s *Store) copyTables(ctx context.Context, source, schema querier, tablesSQL string) error {
 	tables, err := scanStrings(schema.QueryContext(ctx, tablesSQL))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // RecordWatched records that a server has stored all changes between two times. A later call with
@@ -28,47 +29,24 @@ func (s *Store) WatchedUntil(ctx context.Context) (time.Time, error) {
 	return timeFromMicros(until), wrapReadError(err)
 }
 
-type period struct {
-	since time.Time
-	until time.Time
-}
-
-// readWatched returns the periods that end at or after the given time, ordered by their start.
-func readWatched(ctx context.Context, db querier, from time.Time) ([]period, error) {
-	rows, err := db.QueryContext(ctx, "SELECT since, until FROM watched WHERE until >= $1 ORDER BY since", timeToMicros(from))
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	var all []period
-	for rows.Next() {
-		var since, until int64
-		if err := rows.Scan(&since, &until); err != nil {
-			return nil, err
-		}
-		all = append(all, period{since: timeFromMicros(since), until: timeFromMicros(until)})
-	}
-
-	return all, rows.Err()
-}
-
 // readGaps returns the gaps that began while a TrainJob was active, and have ended. Like the times
 // in a status, they have whole seconds.
 func readGaps(ctx context.Context, db querier, job *history.Summary) ([]timeline.Gap, error) {
-	periods, err := readWatched(ctx, db, job.Created)
+	rows, err := db.QueryContext(ctx, "SELECT since, until FROM watched WHERE until >= $1 ORDER BY since", timeToMicros(job.Created))
+	if err != nil {
+		return nil, err
+	}
+
 	end := cmp.Or(job.Finished, job.Deleted, maxTime)
 	covered := job.Created
-
 	var gaps []timeline.Gap
-	for _, p := range periods {
-		if since := p.since.Truncate(time.Second); since.After(covered) && covered.Before(end) {
-			gaps = append(gaps, timeline.Gap{Start: covered, End: since})
+	var since, until int64
+	err = forEachRow(rows, []any{&since, &until}, func() {
+		if start := timeFromMicros(since).Truncate(time.Second); start.After(covered) && covered.Before(end) {
+			gaps = append(gaps, timeline.Gap{Start: covered, End: start})
 		}
-		if p.until.After(covered) {
-			covered = p.until.Truncate(time.Second)
-		}
-	}
+		covered = trainjob.LatestTime(covered, timeFromMicros(until).Truncate(time.Second))
+	})
 
 	return gaps, err
 }

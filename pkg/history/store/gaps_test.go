@@ -1,9 +1,6 @@
 package store
 
 import (
-	"bytes"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -16,10 +13,9 @@ import (
 )
 
 func TestGaps(t *testing.T) {
-	forEachDatabase(t, func(t *testing.T, database string) {
-		// The gaps must survive a restore.
-		file := filepath.Join(t.TempDir(), "source.db")
-		source := openStore(t, file)
+	forEachDatabase(t, func(t *testing.T, from string) {
+		// The gaps must survive a backup and a restore.
+		source := openStore(t, from)
 		// The second period is that of another replica, and the third arrives late.
 		for _, p := range [][2]int{{10, 100}, {20, 30}, {10, 50}, {200, 300}, {290, 400}, {500, 600}} {
 			must(t, source.RecordWatched(t.Context(), builders.Time(p[0]), builders.Time(p[1])))
@@ -45,23 +41,22 @@ func TestGaps(t *testing.T) {
 			}))
 		}
 
-		must(t, source.Close())
-		backup, err := os.ReadFile(file)
-		must(t, err)
-		_, err = Restore(t.Context(), database, t.TempDir(), bytes.NewReader(backup), nil)
-		must(t, err)
-
-		s := openStore(t, database)
-		for name, tc := range cases {
-			record, err := s.Record(t.Context(), newChange(name, 1).UID)
+		forEachDatabase(t, func(t *testing.T, database string) {
+			s := openStore(t, database)
+			_, err := restore(t, database, mustBackUp(t, from), nil)
 			must(t, err)
-			if diff := cmp.Diff(tc.want, record.Gaps); diff != "" {
-				t.Errorf("%s: unexpected gaps (-want +got):\n%s", name, diff)
+
+			for name, tc := range cases {
+				record, err := s.Record(t.Context(), newChange(name, 1).UID)
+				must(t, err)
+				if diff := cmp.Diff(tc.want, record.Gaps); diff != "" {
+					t.Errorf("%s: unexpected gaps (-want +got):\n%s", name, diff)
+				}
 			}
-		}
-		if until, err := s.WatchedUntil(t.Context()); err != nil || !until.Equal(builders.Time(600)) {
-			t.Errorf("WatchedUntil() = %v, %v; want second 600", until, err)
-		}
+			if until, err := s.WatchedUntil(t.Context()); err != nil || !until.Equal(builders.Time(600)) {
+				t.Errorf("WatchedUntil() = %v, %v; want second 600", until, err)
+			}
+		})
 	})
 }
 
@@ -77,7 +72,7 @@ func TestMigrationSettlesOldRecords(t *testing.T) {
 
 		// Return to the previous schema. One version ignored the event, and the next estimated the times.
 		for _, statement := range []string{
-			"DROP TABLE watched", "DROP TABLE unsettled", "DELETE FROM migrations WHERE version_id = 3",
+			"DROP TABLE watched", "DROP TABLE unsettled", "DROP TABLE namespaces", "DELETE FROM migrations WHERE version_id >= 3",
 			"UPDATE jobs SET state = 'Unknown', message = '', finished = 0, run_seconds = 40, restarts = 2",
 		} {
 			_, err := s.writer.ExecContext(t.Context(), statement)

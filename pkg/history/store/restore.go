@@ -207,17 +207,10 @@ func (w *rowWriter) copyRecord(ctx context.Context, source *Store, id string, co
 	if err != nil {
 		return wrapReadError(err)
 	}
-	defer rows.Close()
 
 	var objects []objectRow
-	for rows.Next() {
-		var p objectRow
-		if err := rows.Scan(&p.kind, &p.name, &p.version, &p.time, &p.data); err != nil {
-			return wrapReadError(err)
-		}
-		objects = append(objects, p)
-	}
-	if err := rows.Err(); err != nil {
+	var p objectRow
+	if err := forEachRow(rows, []any{&p.kind, &p.name, &p.version, &p.time, &p.data}, func() { objects = append(objects, p) }); err != nil {
 		return wrapReadError(err)
 	}
 

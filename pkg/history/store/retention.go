@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -137,18 +136,11 @@ func (s *Store) queryUsage(ctx context.Context) ([]namespaceUsage, error) {
 	if err != nil {
 		return nil, wrapReadError(err)
 	}
-	defer rows.Close()
 
 	var all []namespaceUsage
-	for rows.Next() {
-		var u namespaceUsage
-		if err := rows.Scan(&u.namespace, &u.namespaceUID, &u.bytes); err != nil {
-			return nil, wrapReadError(err)
-		}
-		all = append(all, u)
-	}
-
-	return all, wrapReadError(rows.Err())
+	var u namespaceUsage
+	err = forEachRow(rows, []any{&u.namespace, &u.namespaceUID, &u.bytes}, func() { all = append(all, u) })
+	return all, wrapReadError(err)
 }
 
 // purgeRecords deletes the records selected by query, which must return their IDs. If a TrainJob
@@ -211,23 +203,4 @@ func (w *rowWriter) wasPurged(ctx context.Context, placeholder *history.Summary)
 	err = w.tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM namespaces WHERE name = $1 AND purged_until > $2)",
 		placeholder.Namespace, timeToMicros(placeholder.Created.Add(-lateEventDelay))).Scan(&purged)
 	return purged, err
-}
-
-// scanStrings returns the values of a single-column result set and closes it.
-func scanStrings(rows *sql.Rows, err error) ([]string, error) {
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	var all []string
-	for rows.Next() {
-		var text string
-		if err := rows.Scan(&text); err != nil {
-			return nil, err
-		}
-		all = append(all, text)
-	}
-
-	return all, errors.Join(rows.Err(), rows.Close())
 }

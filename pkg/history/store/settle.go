@@ -124,20 +124,13 @@ func (s *Store) ForEachPod(ctx context.Context, visit func(job types.UID, pod *c
 	if err != nil {
 		return wrapReadError(err)
 	}
-	defer rows.Close()
 
-	for rows.Next() {
-		var job types.UID
-		var data []byte
-		if err := rows.Scan(&job, &data); err != nil {
-			return wrapReadError(err)
-		}
-
+	var job types.UID
+	var data []byte
+	return wrapReadError(forEachRow(rows, []any{&job, &data}, func() {
 		// One damaged pod must not keep the server from becoming ready. Record reports the error.
 		if pod := new(corev1.Pod); history.Unmarshal(data, pod) == nil {
 			visit(job, pod)
 		}
-	}
-
-	return wrapReadError(rows.Err())
+	}))
 }

@@ -57,3 +57,31 @@ func (s *Store) inTx(ctx context.Context, fn func(*sql.Tx) error) error {
 	}
 	return tx.Commit()
 }
+
+// querier is a database or a transaction.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// forEachRow scans each row of a result set into dest, and calls visit. It closes the result set.
+func forEachRow(rows *sql.Rows, dest []any, visit func()) error {
+	defer rows.Close()
+	for rows.Next() {
+		if err := rows.Scan(dest...); err != nil {
+			return err
+		}
+		visit()
+	}
+	return errors.Join(rows.Err(), rows.Close())
+}
+
+// scanStrings returns the values of a single-column result set and closes it.
+func scanStrings(rows *sql.Rows, err error) (all []string, _ error) {
+	if err != nil {
+		return nil, err
+	}
+
+	var text string
+	err = forEachRow(rows, []any{&text}, func() { all = append(all, text) })
+	return all, err
+}
