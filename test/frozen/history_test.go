@@ -85,10 +85,12 @@ func testDatabase(t *testing.T, r Recording, database, recordsFile string) {
 			delete(want, "queueSeconds")
 		}
 
-		// The server derives the GPU-hours from the stored pods.
+		// The server derives these values from the stored ones.
 		advanced := *record
 		advanced.AdvanceTo(record.Created.Add(time.Hour))
 		record.GPUHours = advanced.GPUHours
+		record.GPUHoursUncertain = advanced.GPUHoursUncertain
+		record.LastSeen = advanced.LastSeen
 		ExpectWhole(t, "the record of "+summary.Name, want, record)
 
 		// The API does not serve this UID, but access to the record depends on it.
