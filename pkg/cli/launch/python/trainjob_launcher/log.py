@@ -27,7 +27,12 @@ FLUSH_SECONDS = 5
 def file_name():
     """Each pod and attempt has its own file, because attempts can overlap and NFS cannot append atomically."""
     index = "-".join(filter(None, [os.environ.get("TRAINJOB_REPLICA_INDEX"), os.environ.get("JOB_COMPLETION_INDEX", "0")]))
-    return f"pod-{index}-attempt-{os.environ.get('TRAINJOB_ATTEMPT', '1').zfill(3)}.log"
+    return f"pod-{index}-attempt-{attempt():03}.log"
+
+
+def attempt():
+    text = os.environ.get("TRAINJOB_ATTEMPT", "")
+    return int(text) if text.isdecimal() else 1
 
 
 class Copier:
@@ -54,10 +59,14 @@ class Copier:
         self.file.start()
         self.thread.start()
 
-    def close(self):
+    def drain(self):
         """Copies what the child has written before its exit."""
         self.deadline = time.monotonic() + DRAIN_SECONDS
         self.thread.join()
+
+    def close(self, last_lines):
+        """Adds the launcher's own lines to the file, and waits for the volume."""
+        self.file.append(last_lines)
         self.file.close()
 
     def copy(self):
