@@ -18,8 +18,6 @@ spec:
           repository: REGISTRY/trainjob-controller
         runtimes:
           enabled: true
-        progress:
-          enabled: true
   destination:
     server: https://kubernetes.default.svc
     namespace: trainjob-system

@@ -78,7 +78,8 @@ func TestChartKustomizeParity(t *testing.T) {
 		namespace     string
 	}
 	tests := map[string]testCase{
-		"defaults": {kustomization: "resources: [../deploy]"},
+		"defaults":                {kustomization: "resources: [../deploy]\ncomponents: [../deploy/components/progress]"},
+		"without progress server": {kustomization: "resources: [../deploy]"},
 		"history server": {
 			kustomization: "resources: [../deploy, ../history]",
 			values:        "history: {enabled: true}",
@@ -140,6 +141,10 @@ images: [{name: trainjob-controller, newName: example.com/ml/controller}, {name:
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
+			// With kustomize, the progress server is a component. The chart runs it whenever it runs the webhook.
+			if !strings.Contains(tc.kustomization, "components/progress") && !strings.Contains(tc.kustomization, "no-webhook") {
+				tc.values += "\nprogress: {enabled: false}"
+			}
 			rendered := template{values: tc.values, namespace: tc.namespace}.mustRun(t)
 			want := buildKustomization(t, tc.kustomization)
 			delete(want, "Namespace "+rendered.Namespace)
@@ -252,9 +257,9 @@ func TestValues(t *testing.T) {
 		{"crds: {keep: false}", crdKey, keepPolicy, ""},
 		{"replicaCount: 3", controllerKey, "{.spec.replicas}", "3"},
 		{"hostNetwork: true", controllerKey, "{..hostNetwork} {..dnsPolicy} {..maxSurge}", "true ClusterFirstWithHostNet 0"},
-		{"ports: {health: 2000}", controllerKey, `{..args[-4]} {..ports[?(@.name=="health")].containerPort}`, "--bind-address=:2000 2000"},
-		{"ports: {webhook: 2000}", controllerKey, `{..args[-1]} {..ports[?(@.name=="webhook")].containerPort}`, "--webhook-bind-address=:2000 2000"},
-		{"ports: {metrics: 2000}", controllerKey, `{..args[-3]} {..ports[?(@.name=="metrics")].containerPort}`, "--metrics-bind-address=:2000 2000"},
+		{"ports: {health: 2000}", controllerKey, `{..args[-6]} {..ports[?(@.name=="health")].containerPort}`, "--bind-address=:2000 2000"},
+		{"ports: {webhook: 2000}", controllerKey, `{..args[-3]} {..ports[?(@.name=="webhook")].containerPort}`, "--webhook-bind-address=:2000 2000"},
+		{"ports: {metrics: 2000}", controllerKey, `{..args[-5]} {..ports[?(@.name=="metrics")].containerPort}`, "--metrics-bind-address=:2000 2000"},
 		{"ports: {metrics: 2000}", "Service" + name + "-metrics", "{..port}", "2000"},
 		{"{ports: {progress: 2000}, progress: {enabled: true}}", controllerKey, "{..args[-1]}", "--progress-bind-address=:2000"},
 		{"{ports: {progress: 2000}, progress: {enabled: true}}", "Service" + name + "-progress", "{..targetPort}", "2000"},

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -79,4 +80,31 @@ func downsampled(points []ProgressPoint, limit int) []ProgressPoint {
 	}
 
 	return kept
+}
+
+func TestDownsampleKeepsEachMetric(t *testing.T) {
+	for name, tc := range map[string]struct {
+		// period is the number of reports for each evaluation.
+		period   int
+		min, max int
+	}{
+		"all 11 evaluations":      {period: 100, min: 11, max: 11},
+		"two alternating metrics": {period: 2, min: 200, max: 300},
+	} {
+		t.Run(name, func(t *testing.T) {
+			points := make([]ProgressPoint, 1100)
+			for i := range points {
+				points[i] = ProgressPoint{Time: time.Unix(int64(10*i), 0), Metrics: map[string]string{"loss": "1"}}
+				if i%tc.period == 1 {
+					points[i].Metrics = map[string]string{"eval_loss": fmt.Sprint(i)}
+				}
+			}
+
+			kept := downsampled(points, MaxProgressPoints)
+			evaluations := slices.DeleteFunc(slices.Clone(kept), func(p ProgressPoint) bool { return p.Metrics["eval_loss"] == "" })
+			if n := len(evaluations); n < tc.min || n > tc.max || len(kept) != MaxProgressPoints {
+				t.Errorf("got %d evaluations in %d points, want %d to %d in %d", n, len(kept), tc.min, tc.max, MaxProgressPoints)
+			}
+		})
+	}
 }

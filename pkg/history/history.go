@@ -103,6 +103,8 @@ type ProgressPoint struct {
 	ReportedTime time.Time         `json:"reportedTime,omitzero"`
 	Percentage   *int32            `json:"percentage,omitempty"`
 	Metrics      map[string]string `json:"metrics,omitempty"`
+	// Attempt is the attempt that reported Metrics, or zero if it is unknown.
+	Attempt int32 `json:"attempt,omitempty"`
 }
 
 // Log is the tail of a failed container's log.

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"math"
-	"strconv"
+	"slices"
 	"time"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 )
 
 // Key returns the time that identifies the report.
@@ -15,12 +18,43 @@ func (p *ProgressPoint) Key() time.Time { return cmp.Or(p.ReportedTime, p.Time) 
 // evaluation within one second. It does not modify the map that p.Metrics refers to.
 func (p *ProgressPoint) Merge(later *ProgressPoint) {
 	p.Percentage = cmp.Or(later.Percentage, p.Percentage)
+	p.Attempt = cmp.Or(later.Attempt, p.Attempt)
 	if len(later.Metrics) > 0 {
 		merged := make(map[string]string, len(later.Metrics))
 		maps.Copy(merged, p.Metrics)
 		maps.Copy(merged, later.Metrics)
 		p.Metrics = merged
 	}
+}
+
+// AddPoint appends a point, or merges it into the one with the same Key.
+func AddPoint(points []ProgressPoint, point ProgressPoint) []ProgressPoint {
+	for i := range slices.Backward(points) {
+		if points[i].Key().Equal(point.Key()) {
+			points[i].Merge(&point)
+			return points
+		}
+	}
+
+	return append(points, point)
+}
+
+// Metrics returns the metrics of the TrainJob's status, and the last value of each one that the status
+// no longer has. They are sorted by name.
+func (r *Record) Metrics() []trainer.Metric {
+	last := map[string]trainer.Metric{}
+	for _, point := range r.ProgressHistory {
+		for name, text := range point.Metrics {
+			last[name] = trainer.Metric{Name: name, Value: text, Attempt: point.Attempt, ProgressPercentage: point.Percentage}
+		}
+	}
+	if r.TrainJob != nil {
+		for _, metric := range results.Metrics(r.TrainJob.Status.TrainerStatus) {
+			last[metric.Name] = metric
+		}
+	}
+
+	return slices.SortedFunc(maps.Values(last), func(a, b trainer.Metric) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // MetricValue is the last reported value of a metric.
@@ -53,9 +87,7 @@ func (r *Record) LastMetrics() map[string]MetricValue {
 
 // IsNonFinite reports whether the value of a metric is NaN or infinite.
 func IsNonFinite(text string) bool {
-	value, err := strconv.ParseFloat(text, 64)
-	if err != nil {
-		return text == "-nan" // C's printf writes the sign of a NaN.
-	}
-	return math.IsNaN(value) || math.IsInf(value, 0)
+	value, isNumber := results.Number(text)
+
+	return isNumber && (math.IsNaN(value) || math.IsInf(value, 0))
 }

@@ -63,6 +63,8 @@ type identity struct {
 	trainJobUID types.UID
 	podName     string
 	podUID      types.UID
+	// attempt is the attempt that the pod belongs to.
+	attempt int32
 }
 
 // authenticator verifies bearer tokens and maps them to TrainJobs.
@@ -84,33 +86,33 @@ func newAuthenticator(cfg Config) *authenticator {
 	}
 }
 
-// authenticate returns the UID of the named TrainJob if the request's token is valid for it. If the
+// authenticate returns the sender if the request's token is valid for the named TrainJob. If the
 // error is a StatusError, the caller should return it to the client unchanged. Any other error
 // means that an API request failed, which is an outage.
-func (a *authenticator) authenticate(r *http.Request, namespace, name string) (types.UID, error) {
+func (a *authenticator) authenticate(r *http.Request, namespace, name string) (identity, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
 	if !strings.EqualFold(scheme, "Bearer") || token == "" {
-		return "", newForbiddenError(name, "missing bearer token; use the token file specified by KUBEFLOW_TRAINER_SERVER_TOKEN")
+		return identity{}, newForbiddenError(name, "missing bearer token; use the token file specified by KUBEFLOW_TRAINER_SERVER_TOKEN")
 	}
 	if len(token) > maxTokenBytes {
-		return "", newForbiddenError(name, "token size of %d bytes exceeds the limit of %d", len(token), maxTokenBytes)
+		return identity{}, newForbiddenError(name, "token size of %d bytes exceeds the limit of %d", len(token), maxTokenBytes)
 	}
 
 	audience := trainjob.ProgressAudience(namespace, name)
 	key := sha256.Sum256([]byte(audience + "\x00" + token))
 	if cached, found := a.cache.Get(key); found && a.podExists(namespace, cached.(identity)) {
-		return cached.(identity).trainJobUID, nil
+		return cached.(identity), nil
 	}
 
 	ttl, err := validateUnverifiedClaims(token, audience, a.Clock.Now())
 	if err != nil {
-		return "", newForbiddenError(name, "%v", err)
+		return identity{}, newForbiddenError(name, "%v", err)
 	}
 
 	// An empty cache would make a valid token fail its review, and count against its client.
 	if !a.HasSynced() {
-		return "", errUnavailable
+		return identity{}, errUnavailable
 	}
 
 	var id identity
@@ -128,13 +130,13 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 		return a.perPodLimiter.Reserve(string(id.podUID), a.Clock.Now(), 1) > 0
 	})
 	if errors.Is(limitErr, httpserver.ErrOverloaded) {
-		return "", errUnavailable // Any client can cause an overload, so it must not pause the progress deadlines.
+		return identity{}, errUnavailable // Any client can cause an overload, so it must not pause the progress deadlines.
 	}
 	if limitErr != nil {
-		return "", limitErr
+		return identity{}, limitErr
 	}
 
-	return id.trainJobUID, err
+	return id, err
 }
 
 // podExists reports whether the pod that a token is bound to is in the informer cache.
@@ -226,7 +228,7 @@ func (a *authenticator) review(ctx context.Context, token, namespace, name strin
 		return identity{}, errNotOwned
 	}
 
-	return identity{trainJobUID: owner.UID, podName: pod.Name, podUID: pod.UID}, nil
+	return identity{trainJobUID: owner.UID, podName: pod.Name, podUID: pod.UID, attempt: trainjob.AttemptFromLabels(pod.Labels)}, nil
 }
 
 // getControllerOfKind returns the object's controller if it has the given kind, and nil otherwise.

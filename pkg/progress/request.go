@@ -19,16 +19,12 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
 	maxBodyBytes = 64 << 10
-	// maxMetricLength is the CRD's limit for the name and the value of a metric, in characters.
-	maxMetricLength = 64
-	// maxStoredMetrics limits the number of stored metrics, because they increase the memory usage
-	// of every TrainJob informer cache.
-	maxStoredMetrics = 64
 	// maxErrors and maxQuotedBytes limit the size of a response.
 	maxErrors      = 10
 	maxQuotedBytes = 80
@@ -84,7 +80,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, name string, now time
 	}
 
 	var fields object
-	if err := utiljson.Unmarshal(body, &fields); err != nil {
+	if err := utiljson.Unmarshal(results.QuoteNonFinite(body), &fields); err != nil {
 		return request, newStatusError(http.StatusUnprocessableEntity, metav1.StatusReasonInvalid, fmt.Sprintf("Invalid payload: %v", err))
 	}
 
@@ -194,7 +190,7 @@ func (d *decoder) decodeTime(path *field.Path, raw json.RawMessage) metav1.Time 
 	return metav1.Time{}
 }
 
-// decodeMetrics returns the valid metrics, up to maxStoredMetrics.
+// decodeMetrics returns the valid metrics, up to results.MaxMetrics.
 func (d *decoder) decodeMetrics(path *field.Path, raw json.RawMessage) []trainer.Metric {
 	var items []json.RawMessage
 	if raw != nil && utiljson.Unmarshal(raw, &items) != nil {
@@ -203,8 +199,8 @@ func (d *decoder) decodeMetrics(path *field.Path, raw json.RawMessage) []trainer
 
 	var metrics []trainer.Metric
 	for i, item := range items {
-		if len(metrics) == maxStoredMetrics {
-			d.add(field.TooMany(path, len(items), maxStoredMetrics))
+		if len(metrics) == results.MaxMetrics {
+			d.add(field.TooMany(path, len(items), results.MaxMetrics))
 			break
 		}
 
@@ -212,7 +208,7 @@ func (d *decoder) decodeMetrics(path *field.Path, raw json.RawMessage) []trainer
 		_ = utiljson.Unmarshal(item, &fields) // Any other type has no name.
 		metric := trainer.Metric{Name: metricText(fields.take("name")), Value: metricText(fields.take("value"))}
 		if metric.Name == "" || metric.Value == "" {
-			d.invalid(path.Index(i), item, fmt.Sprintf("must have a name and a value, as strings or numbers of 1 to %d characters", maxMetricLength))
+			d.invalid(path.Index(i), item, fmt.Sprintf("must have a name and a value, as strings or numbers of 1 to %d characters", results.MaxLength))
 			continue
 		}
 
@@ -223,15 +219,16 @@ func (d *decoder) decodeMetrics(path *field.Path, raw json.RawMessage) []trainer
 	return metrics
 }
 
-// metricText returns a string, or a number as it was written. It returns "" for any other value,
-// and for one that is too long.
+// metricText returns a string, a number as it was written, or the number in a tensor. It returns ""
+// for any other value, and for one that is too long.
 func metricText(raw json.RawMessage) string {
 	var text string
 	var number json.Number
 	if json.Unmarshal(raw, &text) != nil && json.Unmarshal(raw, &number) == nil {
 		text = number.String()
 	}
-	if utf8.RuneCountInString(text) > maxMetricLength {
+	text = results.UnwrapTensor(text)
+	if utf8.RuneCountInString(text) > results.MaxLength {
 		return ""
 	}
 

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 	"github.com/trainjob/controller/pkg/util/httpserver"
 	"github.com/trainjob/controller/test/util/builders"
 )
@@ -30,7 +31,7 @@ func metricsJSON(n int, name, value string) string {
 }
 
 func TestResponses(t *testing.T) {
-	long := strings.Repeat("ü", maxMetricLength)
+	long := strings.Repeat("ü", results.MaxLength)
 	cases := map[string]struct {
 		body string
 		code int
@@ -86,17 +87,17 @@ func TestResponses(t *testing.T) {
 		},
 		"trainerStatus of the wrong type": {body: `{"trainerStatus":45}`, code: 422, want: "trainerStatus: Invalid value: 45", writes: 1},
 		"maximum metric length": {
-			body:   reportBody(metricsJSON(maxStoredMetrics, long, long)),
+			body:   reportBody(metricsJSON(results.MaxMetrics, long, long)),
 			code:   200,
-			want:   reportBody(metricsJSON(maxStoredMetrics, long, long)),
+			want:   reportBody(metricsJSON(results.MaxMetrics, long, long)),
 			writes: 1,
 		},
 		"too many metrics": {
-			body:   reportBody(metricsJSON(maxStoredMetrics+1, "a", "1")),
+			body:   reportBody(metricsJSON(results.MaxMetrics+1, "a", "1")),
 			code:   422,
 			want:   "trainerStatus.metrics: Too many: 65: must have at most 64 items",
 			writes: 1,
-			kept:   metricsJSON(maxStoredMetrics, "a", "1"),
+			kept:   metricsJSON(results.MaxMetrics, "a", "1"),
 		},
 		"empty report":       {body: `{}`, code: 200, want: `{}`},
 		"null trainerStatus": {body: `{"trainerStatus":null}`, code: 200, want: `{}`},

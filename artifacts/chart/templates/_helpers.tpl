@@ -132,3 +132,10 @@ The runtimes to install, as a YAML map from name to path in files/.
 {{ . }}: {{ get $all . }}
 {{- end }}
 {{- end -}}
+
+{{/*
+"true" if the controller runs the progress server, and "" otherwise. By default, it does if it runs the webhook.
+*/}}
+{{- define "trainjob-controller.runsProgressServer" -}}
+{{- if and .Values.webhook.enabled (ne (toString .Values.progress.enabled) "false") }}true{{ end -}}
+{{- end -}}

@@ -8,21 +8,23 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/output"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 )
 
 // maxMetricColumns keeps a table readable. Each TrainJob can report hundreds of metrics.
 const maxMetricColumns = 8
 
-// howToReport explains how training code reports metrics. Without force, the SDK drops a report that
-// closely follows another, as the final one often does.
-const howToReport = `To report one, call kubeflow.trainer.update_trainjob_status(metrics={"loss": loss}, force=True) in your training code`
+// maxNamedRuns is the number of TrainJobs that a warning names.
+const maxNamedRuns = 3
+
+// howToReport explains how training code reports its result.
+const howToReport = `To report one, write a file metrics.json such as {"loss": 0.1} in the working directory of "kubectl trainjob run"`
 
 // Run is a TrainJob in a comparison.
 type Run[T any] struct {
@@ -31,7 +33,33 @@ type Run[T any] struct {
 	Name    string
 	State   trainer.TrainJobState
 	Metrics map[string]string
+	// Caveats describes, by name, why a value of a Complete run may not be that of its final model.
+	Caveats map[string]string
 	Row     Row
+}
+
+// SetMetrics sets Metrics and Caveats for a run whose State is set, and that has restarted the given
+// number of times.
+func (r *Run[T]) SetMetrics(metrics []trainer.Metric, restarts int32) {
+	r.Metrics = map[string]string{}
+	r.Caveats = map[string]string{}
+	for _, metric := range metrics {
+		r.Metrics[metric.Name] = metric.Value
+		if r.State != trainer.TrainJobComplete || results.IsResult(metric) {
+			continue
+		}
+
+		var parts []string
+		if percentage := metric.ProgressPercentage; percentage != nil && *percentage < 100 {
+			parts = append(parts, fmt.Sprintf("at %d%%", *percentage))
+		}
+		if metric.Attempt > 0 && metric.Attempt <= restarts {
+			parts = append(parts, fmt.Sprintf("in attempt %d", metric.Attempt))
+		}
+		if len(parts) > 0 {
+			r.Caveats[metric.Name] = strings.Join(parts, " ")
+		}
+	}
 }
 
 // Row holds the cells of a table that precede and follow the metrics.
@@ -49,7 +77,7 @@ type Order struct {
 
 // AddFlags adds --sort-by and --descending.
 func (o *Order) AddFlags(flags *pflag.FlagSet) {
-	flags.Var((*metricFlag)(&o.Metric), "sort-by", "Metric to sort by, lowest first. NaN, infinite and missing values are last.")
+	flags.Var((*metricFlag)(&o.Metric), "sort-by", "Metric to sort by, lowest first. NaN, infinite and missing values follow, and then the runs that are not Complete.")
 	flags.BoolVar(&o.Descending, "descending", false, "If true, --sort-by puts the highest value first.")
 }
 
@@ -86,14 +114,22 @@ func (o *Order) Validate(names []string) error {
 	return nil
 }
 
-// Sort puts the best run first, and keeps the order of equal ones. It returns an error if no run has
-// a number for the metric, because the first one would pass for the best.
+// Sort puts the best Complete run first, and the runs in other states last. Equal runs are sorted by
+// name. It returns an error if the first run has no number for the metric, because it would pass for the best.
 func Sort[T any](runs []Run[T], order Order) error {
 	if order.Metric == "" || len(runs) == 0 {
 		return nil
 	}
 
-	slices.SortStableFunc(runs, func(a, b Run[T]) int { return cmp.Compare(order.key(a.Metrics), order.key(b.Metrics)) })
+	group := func(run Run[T]) int {
+		if run.State == trainer.TrainJobComplete {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(runs, func(a, b Run[T]) int {
+		return cmp.Or(group(a)-group(b), cmp.Compare(order.key(a.Metrics), order.key(b.Metrics)), cmp.Compare(a.Name, b.Name))
+	})
 	if !math.IsInf(order.key(runs[0].Metrics), 1) {
 		return nil
 	}
@@ -103,7 +139,8 @@ func Sort[T any](runs []Run[T], order Order) error {
 		return fmt.Errorf("cannot sort by %q: no TrainJob has reported a metric. %s", order.Metric, howToReport)
 	}
 	if slices.Contains(names, order.Metric) {
-		return fmt.Errorf("cannot sort by %q: no TrainJob has reported a finite number for it", order.Metric)
+		return fmt.Errorf("cannot sort by %q: no %sTrainJob has reported a finite number for it",
+			order.Metric, output.TextIf(runs[0].State == trainer.TrainJobComplete, "Complete "))
 	}
 
 	return fmt.Errorf("invalid --sort-by value %q: must be a reported metric, such as %q", order.Metric, names[:min(len(names), 4*maxMetricColumns)])
@@ -111,9 +148,9 @@ func Sort[T any](runs []Run[T], order Order) error {
 
 // key returns a number that is lower for a better run. It is +Inf for a run without a finite value.
 func (o *Order) key(metrics map[string]string) float64 {
-	value, err := strconv.ParseFloat(strings.TrimSpace(metrics[o.Metric]), 64)
+	value, isNumber := results.Number(metrics[o.Metric])
 	switch {
-	case err != nil || math.IsNaN(value) || math.IsInf(value, 0):
+	case !isNumber || math.IsNaN(value) || math.IsInf(value, 0):
 		return math.Inf(1)
 	case o.Descending:
 		return -value
@@ -122,11 +159,28 @@ func (o *Order) key(metrics map[string]string) float64 {
 	return value
 }
 
-// WarnIfBestIsIncomplete warns if the first of the sorted runs has not completed. A list of names
-// does not show that.
-func WarnIfBestIsIncomplete[T any](warnings io.Writer, runs []Run[T], order Order) {
-	if order.Metric != "" && len(runs) > 0 && runs[0].State != trainer.TrainJobComplete {
+// WarnAboutOrder prints what a list of the sorted names does not show: that no run has completed, or
+// that the order rests on values which may not be final.
+func WarnAboutOrder[T any](warnings io.Writer, runs []Run[T], order Order) {
+	if order.Metric == "" || len(runs) == 0 {
+		return
+	}
+	if runs[0].State != trainer.TrainJobComplete {
 		fmt.Fprintf(warnings, "Warning: TrainJob %s has the best %q, but its state is %s\n", runs[0].Name, order.Metric, runs[0].State)
+	}
+
+	var doubtful []string
+	for _, run := range runs {
+		if caveat := run.Caveats[order.Metric]; caveat != "" {
+			doubtful = append(doubtful, run.Name+" "+caveat)
+		}
+	}
+	if len(doubtful) > maxNamedRuns {
+		doubtful = append(doubtful[:maxNamedRuns], fmt.Sprintf("and %d more", len(doubtful)-maxNamedRuns))
+	}
+	if len(doubtful) > 0 {
+		fmt.Fprintf(warnings, "Warning: %q may not be that of the final model, because it was last reported by %s. "+
+			"Write the final value to metrics.json\n", order.Metric, strings.Join(doubtful, ", "))
 	}
 }
 
@@ -158,7 +212,7 @@ func PrintRuns[T any](out, notes io.Writer, header Row, runs []Run[T], order Ord
 	rows := [][]string{slices.Concat(header.Leading, cells, header.Trailing)}
 	for _, run := range runs {
 		for i, name := range names {
-			cells[i] = run.Metrics[name]
+			cells[i] = run.Metrics[name] + output.TextIf(run.Caveats[name] != "", " ("+run.Caveats[name]+")")
 		}
 		rows = append(rows, slices.Concat(run.Row.Leading, cells, run.Row.Trailing))
 	}

@@ -1,11 +1,14 @@
 package describe
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // newRuns returns runs that are named after their loss. "-" has no metrics.
@@ -30,12 +33,13 @@ func TestSort(t *testing.T) {
 		want    string
 		wantErr string
 	}{
-		"lowest first":     {losses: losses, order: Order{Metric: "loss"}, want: "-2 1e-3 9 9.0 10 nan - -inf inf text"},
-		"highest first":    {losses: losses, order: Order{Metric: "loss", Descending: true}, want: "10 9 9.0 1e-3 -2 nan - -inf inf text"},
+		"lowest first":     {losses: losses, order: Order{Metric: "loss"}, want: "-2 1e-3 9 9.0 10 - -inf inf nan text"},
+		"highest first":    {losses: losses, order: Order{Metric: "loss", Descending: true}, want: "10 9 9.0 1e-3 -2 - -inf inf nan text"},
 		"no metric to use": {losses: losses, want: losses},
-		"a typo":           {losses: "2 1", order: Order{Metric: "los"}, want: "2 1", wantErr: `such as ["loss"]`},
+		"a typo":           {losses: "2 1", order: Order{Metric: "los"}, want: "1 2", wantErr: `such as ["loss"]`},
 		"all diverged":     {losses: "- nan", order: Order{Metric: "loss"}, want: "- nan", wantErr: "finite number"},
-		"no reports":       {losses: "-", order: Order{Metric: "loss"}, want: "-", wantErr: "update_trainjob_status"},
+		"no reports":       {losses: "-", order: Order{Metric: "loss"}, want: "-", wantErr: "metrics.json"},
+		"a tensor":         {losses: "0.2 tensor(0.1000)", order: Order{Metric: "loss"}, want: "tensor(0.1000) 0.2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runs := newRuns(tc.losses)
@@ -84,5 +88,41 @@ func TestSortByEmptyMetric(t *testing.T) {
 
 	if err := flags.Set("sort-by", ""); err == nil {
 		t.Error("got no error for an empty --sort-by")
+	}
+}
+
+func TestOnlyCompleteRunsWin(t *testing.T) {
+	order := Order{Metric: "loss"}
+	newRun := func(name string, state trainer.TrainJobState, metric trainer.Metric) Run[any] {
+		run := Run[any]{Name: name, State: state, Row: Row{Leading: []string{name}}}
+		metric.Name = "loss"
+		run.SetMetrics([]trainer.Metric{metric}, 1)
+		return run
+	}
+	runs := []Run[any]{
+		newRun("failed", trainer.TrainJobFailed, trainer.Metric{Value: "0.2", Attempt: 1}),
+		newRun("running", trainer.TrainJobRunning, trainer.Metric{Value: "0.1", ProgressPercentage: new(int32(5))}),
+		newRun("diverged", trainer.TrainJobComplete, trainer.Metric{Value: "NaN", Source: trainer.MetricSourceResult, Attempt: 1}),
+		newRun("final", trainer.TrainJobComplete, trainer.Metric{Value: "3", Attempt: 2, ProgressPercentage: new(int32(100))}),
+		newRun("restarted", trainer.TrainJobComplete, trainer.Metric{Value: "2", Attempt: 1}),
+		newRun("dropped", trainer.TrainJobComplete, trainer.Metric{Value: "1", Attempt: 2, ProgressPercentage: new(int32(89))}),
+	}
+
+	var table, warnings strings.Builder
+	if err := errors.Join(Sort(runs, order), PrintRuns(&table, &table, Row{Leading: []string{"NAME"}}, runs, order)); err != nil {
+		t.Fatal(err)
+	}
+	const want = "NAME LOSS dropped 1 (at 89%) restarted 2 (in attempt 1) final 3 diverged NaN running 0.1 failed 0.2"
+	if got := strings.Join(strings.Fields(table.String()), " "); got != want {
+		t.Errorf("got table %q, want %q", got, want)
+	}
+
+	WarnAboutOrder(&warnings, runs, order)
+	if !strings.Contains(warnings.String(), "by dropped at 89%, restarted in attempt 1.") {
+		t.Errorf("got warnings %q, want one about both values that are not final", &warnings)
+	}
+
+	if err := Sort(runs[3:], order); !strings.Contains(fmt.Sprint(err), "no Complete TrainJob") {
+		t.Errorf("got error %v, want one because the only Complete run has diverged", err)
 	}
 }

@@ -49,11 +49,7 @@ func (p *pendingChange) add(c *history.Change) {
 	p.addTransitions(c.Transitions)
 	p.Logs = append(p.Logs, c.Logs...)
 	for _, point := range c.ProgressHistory {
-		if n := len(p.ProgressHistory); n > 0 && p.ProgressHistory[n-1].Key().Equal(point.Key()) {
-			p.ProgressHistory[n-1].Merge(&point)
-		} else {
-			p.ProgressHistory = append(p.ProgressHistory, point)
-		}
+		p.ProgressHistory = history.AddPoint(p.ProgressHistory, point)
 	}
 
 	putIfNewer(&p.jobs, c.Jobs)

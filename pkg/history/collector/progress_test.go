@@ -1,6 +1,7 @@
 package collector
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -68,5 +70,58 @@ func TestReportsFromASlowClock(t *testing.T) {
 	}
 	if diff := cmp.Diff([]time.Time{builders.Time(10), builders.Time(20)}, got); diff != "" {
 		t.Errorf("unexpected times (-want +got):\n%s", diff)
+	}
+}
+
+// Each evaluation is followed by another report before the status is written, and then stays in it.
+func TestKeptValuesAreChartedOnce(t *testing.T) {
+	f := newFixture(t)
+	job := builders.TrainJob("a")
+	var want []time.Time
+	for i := range 1100 {
+		name := "loss"
+		if i%100 == 50 {
+			name = "eval_loss"
+			want = append(want, builders.Time(i))
+		}
+		report := &trainer.TrainerStatus{LastUpdatedTime: metav1.NewTime(builders.Time(i)), Metrics: []trainer.Metric{{Name: name, Value: fmt.Sprint(i)}}}
+		job.Status.TrainerStatus = results.AddReport(job.Status.TrainerStatus, report, builders.Time(i))
+		if name == "loss" {
+			f.observe(job, watch.Modified, builders.Time(i))
+		}
+		if i%100 == 0 {
+			f.mustFlush()
+		}
+	}
+
+	points := f.flushAndGetRecord(job.UID).ProgressHistory
+	var got []time.Time
+	for _, point := range points {
+		if point.Metrics["eval_loss"] != "" {
+			got = append(got, point.Time)
+		}
+	}
+	if diff := cmp.Diff(want, got); diff != "" || len(points) > 1000 {
+		t.Errorf("unexpected evaluations in %d points, which should be downsampled (-want +got):\n%s", len(points), diff)
+	}
+}
+
+// With a TTL of 0, the deletion can be the first event that has the result.
+func TestResultOfDeletedTrainJob(t *testing.T) {
+	f := newFixture(t)
+	job := builders.TrainJob("a")
+	f.report(job, builders.Time(10).Add(-time.Hour), 10, "loss", "2")
+
+	result := &results.Result{Metrics: []trainer.Metric{{Name: "loss", Value: "0.1"}, {Name: "best_epoch", Value: "7"}}}
+	job.Status.TrainerStatus = results.WithResult(job.Status.TrainerStatus, result, 1, metav1.NewTime(builders.Time(11)))
+	f.observe(job, watch.Deleted, builders.Time(11))
+
+	record := f.flushAndGetRecord(job.UID)
+	want := map[string]history.MetricValue{"loss": {Value: "0.1", Time: builders.Time(11)}, "best_epoch": {Value: "7", Time: builders.Time(11)}}
+	if diff := cmp.Diff(want, record.LastMetrics()); diff != "" {
+		t.Errorf("unexpected charted metrics (-want +got):\n%s", diff)
+	}
+	if got := record.Metrics(); len(got) != 2 || got[1].Value != "0.1" || !results.IsResult(got[1]) {
+		t.Errorf("got metrics %+v, want the result", got)
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 )
 
 // sample is one reported value of a metric.
@@ -29,10 +29,8 @@ func collectSeries(points []history.ProgressPoint) map[string][]sample {
 	all := map[string][]sample{}
 	for _, p := range points {
 		for name, text := range p.Metrics {
-			if value, err := strconv.ParseFloat(text, 64); err == nil {
+			if value, isNumber := results.Number(text); isNumber {
 				all[name] = append(all[name], sample{at: p.Time, value: value})
-			} else if history.IsNonFinite(text) {
-				all[name] = append(all[name], sample{at: p.Time, value: math.NaN()})
 			}
 		}
 	}

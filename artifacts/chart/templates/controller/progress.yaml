@@ -1,4 +1,4 @@
-{{- if .Values.progress.enabled }}
+{{- if include "trainjob-controller.runsProgressServer" . }}
 apiVersion: v1
 kind: Service
 metadata:

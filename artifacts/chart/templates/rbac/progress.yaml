@@ -1,5 +1,5 @@
 {{- /* See artifacts/rbac/progress for why each rule is needed. */ -}}
-{{- if .Values.progress.enabled }}
+{{- if include "trainjob-controller.runsProgressServer" . }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

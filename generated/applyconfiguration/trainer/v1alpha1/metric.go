@@ -4,6 +4,11 @@
 
 package v1alpha1
 
+import (
+	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
 // MetricApplyConfiguration represents a declarative configuration of the Metric type for use
 // with apply.
 //
@@ -13,6 +18,14 @@ type MetricApplyConfiguration struct {
 	Name *string `json:"name,omitempty"`
 	// value is the value of the metric, as a string.
 	Value *string `json:"value,omitempty"`
+	// source is Result for a value from the result of training, which no progress report replaces. Otherwise, it is unset.
+	Source *trainerv1alpha1.MetricSource `json:"source,omitempty"`
+	// attempt is the number of the attempt that produced the value, starting at 1.
+	Attempt *int32 `json:"attempt,omitempty"`
+	// progressPercentage is the progress at which the value was reported. It is unset for a result.
+	ProgressPercentage *int32 `json:"progressPercentage,omitempty"`
+	// reportTime is when the value was reported.
+	ReportTime *v1.Time `json:"reportTime,omitempty"`
 }
 
 // MetricApplyConfiguration constructs a declarative configuration of the Metric type for use with
@@ -34,5 +47,37 @@ func (b *MetricApplyConfiguration) WithName(value string) *MetricApplyConfigurat
 // If called multiple times, the Value field is set to the value of the last call.
 func (b *MetricApplyConfiguration) WithValue(value string) *MetricApplyConfiguration {
 	b.Value = &value
+	return b
+}
+
+// WithSource sets the Source field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Source field is set to the value of the last call.
+func (b *MetricApplyConfiguration) WithSource(value trainerv1alpha1.MetricSource) *MetricApplyConfiguration {
+	b.Source = &value
+	return b
+}
+
+// WithAttempt sets the Attempt field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Attempt field is set to the value of the last call.
+func (b *MetricApplyConfiguration) WithAttempt(value int32) *MetricApplyConfiguration {
+	b.Attempt = &value
+	return b
+}
+
+// WithProgressPercentage sets the ProgressPercentage field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ProgressPercentage field is set to the value of the last call.
+func (b *MetricApplyConfiguration) WithProgressPercentage(value int32) *MetricApplyConfiguration {
+	b.ProgressPercentage = &value
+	return b
+}
+
+// WithReportTime sets the ReportTime field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ReportTime field is set to the value of the last call.
+func (b *MetricApplyConfiguration) WithReportTime(value v1.Time) *MetricApplyConfiguration {
+	b.ReportTime = &value
 	return b
 }

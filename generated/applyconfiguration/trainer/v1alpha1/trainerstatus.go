@@ -17,9 +17,9 @@ type TrainerStatusApplyConfiguration struct {
 	ProgressPercentage *int32 `json:"progressPercentage,omitempty"`
 	// estimatedRemainingSeconds is the estimated number of seconds until training finishes.
 	EstimatedRemainingSeconds *int32 `json:"estimatedRemainingSeconds,omitempty"`
-	// metrics lists the model's metrics, as reported by the training code. The progress server keeps at most 64.
+	// metrics lists the last value of each metric. Beyond 64 names, the values that were reported longest ago are removed.
 	Metrics []MetricApplyConfiguration `json:"metrics,omitempty"`
-	// lastUpdatedTime is when these values were observed.
+	// lastUpdatedTime is the time of the latest progress report or, without one, of the result.
 	LastUpdatedTime *v1.Time `json:"lastUpdatedTime,omitempty"`
 }
 

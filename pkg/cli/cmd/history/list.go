@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/workqueue"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/describe"
 	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/history"
@@ -35,6 +36,8 @@ type listedJob struct {
 	history.Summary
 	// Metrics holds the last value of each metric. It is read only for --selector and --sort-by.
 	Metrics map[string]string `json:"metrics,omitempty"`
+	// values holds the same metrics with their origins.
+	values []trainer.Metric
 }
 
 // jobList is like history.Page, and can span several pages.
@@ -75,7 +78,7 @@ func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
 		if sortErr != nil {
 			return sortErr
 		}
-		describe.WarnIfBestIsIncomplete(o.ErrOut, runs, o.order)
+		describe.WarnAboutOrder(o.ErrOut, runs, o.order)
 	}
 
 	total := len(runs)
@@ -135,7 +138,7 @@ func (o *historyOptions) readPages(ctx context.Context, c *historyClient, limit 
 	}
 }
 
-// readMetrics sets the Metrics of jobs from their records.
+// readMetrics sets the values of jobs from their records.
 func (o *historyOptions) readMetrics(ctx context.Context, c *historyClient, jobs []listedJob) error {
 	if len(jobs) >= manyRecords {
 		o.Stderr.Printf("Reading the metrics of %d TrainJobs\n", len(jobs))
@@ -153,10 +156,7 @@ func (o *historyOptions) readMetrics(ctx context.Context, c *historyClient, jobs
 			return
 		}
 
-		job.Metrics = map[string]string{}
-		for name, last := range record.LastMetrics() {
-			job.Metrics[name] = last.Value
-		}
+		job.values = record.Metrics()
 	})
 
 	return context.Cause(ctx)
@@ -180,7 +180,11 @@ func (o *historyOptions) newRun(job *listedJob, now time.Time) describe.Run[list
 		row.Leading = slices.Insert(row.Leading, 0, job.Namespace)
 	}
 
-	return describe.Run[listedJob]{Item: *job, Name: job.Name, State: job.State, Metrics: job.Metrics, Row: row}
+	run := describe.Run[listedJob]{Item: *job, Name: job.Name, State: job.State, Row: row}
+	run.SetMetrics(job.values, job.Restarts)
+	run.Item.Metrics = run.Metrics
+
+	return run
 }
 
 func (o *historyOptions) printRuns(out io.Writer, runs []describe.Run[listedJob]) error {

@@ -78,11 +78,11 @@ func TestHistoryOfSweep(t *testing.T) {
 
 	for args, want := range map[string]string{
 		"-l sweep=lr --sort-by=loss --limit=2 -o jsonpath={.jobs[*].metrics.loss}":       "1e-3 3Only the best 2 of 520",
-		"-l sweep=lr --sort-by=loss --descending --limit=999 -o jsonpath={..jobs..name}": " run-3 run-0 run-2 run-1",
+		"-l sweep=lr --sort-by=loss --descending --limit=999 -o jsonpath={..jobs..name}": " run-3 run-0 run-1 run-2",
 		"-l sweep=lr --limit=1":                    "RUN TIME LOSS NOTE DELETED",
 		"--selector= --sort-by=loss --limit=1":     `error: invalid argument "" for "-l, --selector"`,
 		"run-0 -l sweep=other-600":                 `error: cannot use --selector with the name "run-0"`,
-		"-l sweep=other-600":                       "To report one, call",
+		"-l sweep=other-600":                       "To report one, write",
 		"-l sweep=other-600 --sort-by=loss -oname": `error: cannot sort by "loss"`,
 	} {
 		t.Run(args, func(t *testing.T) {
@@ -94,5 +94,23 @@ func TestHistoryOfSweep(t *testing.T) {
 				t.Errorf("got control characters in %q", out)
 			}
 		})
+	}
+}
+
+func TestHistoryRanksLikeStatus(t *testing.T) {
+	dropped := newRecord(0, "lr")
+	dropped.TrainJob.Status.TrainerStatus = &trainer.TrainerStatus{
+		Metrics: []trainer.Metric{{Name: "loss", Value: "2"}}, ProgressPercentage: new(int32(89)),
+	}
+	failed := newRecord(1, "lr", "1")
+	failed.Summary.State = trainer.TrainJobFailed
+	server := startServer(t, []history.Change{dropped, failed})
+
+	if _, out := runHistory(t, server, "--sort-by=loss"); !strings.Contains(out, "2 (at 89%)") {
+		t.Errorf("the table does not show the percentage:\n%s", out)
+	}
+	_, out := runHistory(t, server, "--sort-by=loss", "-o", "name")
+	if !strings.Contains(out, "run-0 at 89%") || !strings.HasSuffix(out, "/run-1\n") {
+		t.Errorf("got output without a warning, or the failed run first:\n%s", out)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/util/undecodable"
 )
@@ -52,7 +53,7 @@ func printTable(o *cmdutil.Options, p *cmdutil.Printer, jobs []trainer.TrainJob,
 		if sortErr != nil {
 			return sortErr
 		}
-		describe.WarnIfBestIsIncomplete(o.ErrOut, runs, order)
+		describe.WarnAboutOrder(o.ErrOut, runs, order)
 	}
 
 	var list statusList
@@ -69,16 +70,12 @@ func printTable(o *cmdutil.Options, p *cmdutil.Printer, jobs []trainer.TrainJob,
 
 func newRun(job *trainer.TrainJob, now time.Time) describe.Run[*inspect.Status] {
 	s := inspect.NewStatus(&inspect.Objects{TrainJob: job}, now)
-	run := describe.Run[*inspect.Status]{Item: s, Name: s.Name, State: s.State, Metrics: map[string]string{}}
+	run := describe.Run[*inspect.Status]{Item: s, Name: s.Name, State: s.State}
+	run.SetMetrics(results.Metrics(s.Progress), s.Restarts)
 
 	var progress string
-	if s.Progress != nil {
-		for _, metric := range s.Progress.Metrics {
-			run.Metrics[metric.Name] = metric.Value
-		}
-		if percentage := s.Progress.ProgressPercentage; percentage != nil {
-			progress = fmt.Sprintf("%d%%", *percentage)
-		}
+	if s.Progress != nil && s.Progress.ProgressPercentage != nil {
+		progress = fmt.Sprintf("%d%%", *s.Progress.ProgressPercentage)
 	}
 
 	state := string(s.State)
