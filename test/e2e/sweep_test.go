@@ -92,12 +92,12 @@ func TestPluginSweep(t *testing.T) {
 	run("kubectl delete trainjobs --all --cascade=foreground\n")
 	found := run(guide.Blocks[2])
 	harness.ExpectOutput(t, found, guide.Output[2])
-	records := regexp.MustCompile(`(?m)^lr-[^:]+\.json`).FindAllString(found, -1)
-	if len(records) != 5 || !strings.HasPrefix(records[0], best+"/") {
-		t.Fatalf("got the records %q, want those of the five runs with a finite result, starting with %s", records, best)
+	directories := regexp.MustCompile(`lr-\S+`).FindAllString(found, -1)
+	if len(directories) != 5 || directories[0] != best {
+		t.Fatalf("got the directories %q, want those of the five runs with a finite result, starting with %s", directories, best)
 	}
 
-	harness.ExpectOutput(t, run("kubectl trainjob exec --workdir results:. -- cat "+records[0]+"\n"),
+	harness.ExpectOutput(t, run("kubectl trainjob exec --workdir results:"+best+" -- sh -c 'cat trainjob-logs/*/run-*.json'\n"),
 		`"command": "train.py --lr 3e-3",`+"\n"+`"image": "…",`+"\n"+`"exitCode": 0`)
 }
 

@@ -77,7 +77,8 @@ type Order struct {
 
 // AddFlags adds --sort-by and --descending.
 func (o *Order) AddFlags(flags *pflag.FlagSet) {
-	flags.Var((*metricFlag)(&o.Metric), "sort-by", "Metric to sort by, lowest first. NaN, infinite and missing values follow, and then the runs that are not Complete.")
+	flags.Var((*metricFlag)(&o.Metric), "sort-by",
+		"Metric to sort by, lowest first. NaN, infinite and missing values follow, and then the runs that are not Complete.")
 	flags.BoolVar(&o.Descending, "descending", false, "If true, --sort-by puts the highest value first.")
 }
 

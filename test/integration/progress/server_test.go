@@ -59,7 +59,7 @@ func TestTokenAuthentication(t *testing.T) {
 	}
 }
 
-func TestTrainerStatusReplacement(t *testing.T) {
+func TestTrainerStatusMerge(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	before, js := f.createTrainJob(t, "a")
@@ -74,9 +74,12 @@ func TestTrainerStatusReplacement(t *testing.T) {
 		}
 	}
 	status := f.waitForProgress(t, "a", 2)
-	if status.EstimatedRemainingSeconds != nil || len(status.Metrics) != 0 ||
+	if status.EstimatedRemainingSeconds != nil || len(status.Metrics) != 1 ||
 		status.LastUpdatedTime.UTC().Format(time.RFC3339) != "2026-01-01T00:00:10Z" {
-		t.Errorf("got trainerStatus %+v, want only the fields of the last report", status)
+		t.Fatalf("got trainerStatus %+v, want the fields of the last report, and the earlier metric", status)
+	}
+	if got := status.Metrics[0]; got.Value != "0.5" || got.Attempt != 1 || got.ProgressPercentage == nil || *got.ProgressPercentage != 1 {
+		t.Errorf("got metric %+v, want the value, the attempt and the percentage of the first report", got)
 	}
 	if job := env.TrainJob(t, f.namespace, "a"); job.Status.State != before.Status.State || job.Status.Message != before.Status.Message {
 		t.Errorf("got status %+v, want the state and message unchanged", job.Status)
