@@ -31,6 +31,11 @@ func metricsJSON(n int, name, value string) string {
 }
 
 func TestResponses(t *testing.T) {
+	// The server adds these fields to each metric.
+	const (
+		stamp     = `,"attempt":1,"reportTime":"2000-01-01T00:00:00Z"`
+		stampAt45 = `,"attempt":1,"progressPercentage":45,"reportTime":"2000-01-01T00:00:00Z"`
+	)
 	long := strings.Repeat("ü", results.MaxLength)
 	cases := map[string]struct {
 		body string
@@ -77,7 +82,7 @@ func TestResponses(t *testing.T) {
 			code:   422,
 			want:   "trainerStatus.metrics[0].step: Forbidden: unknown field",
 			writes: 1,
-			kept:   `"metrics":[{"name":"loss","value":"1"}]`,
+			kept:   `"metrics":[{"name":"loss","value":"1"` + stamp + `}]`,
 		},
 		"no trainerStatus": {
 			body:   `{"progressPercentage":45}`,
@@ -97,7 +102,7 @@ func TestResponses(t *testing.T) {
 			code:   422,
 			want:   "trainerStatus.metrics: Too many: 65: must have at most 64 items",
 			writes: 1,
-			kept:   metricsJSON(results.MaxMetrics, "a", "1"),
+			kept:   `"metrics":[{"name":"a","value":"1"` + stamp + `}]`, // A name has one value.
 		},
 		"empty report":       {body: `{}`, code: 200, want: `{}`},
 		"null trainerStatus": {body: `{"trainerStatus":null}`, code: 200, want: `{}`},
@@ -160,7 +165,7 @@ func TestResponses(t *testing.T) {
 			code:   422,
 			want:   `trainerStatus.metrics[1]: Invalid value: {"name":"no value"}: must have a name and a value`,
 			writes: 1,
-			kept:   `"metrics":[{"name":"a","value":"1"},{"name":"b","value":"2"}],"progressPercentage":45`,
+			kept:   `"metrics":[{"name":"a","value":"1"` + stampAt45 + `},{"name":"b","value":"2"` + stampAt45 + `}],"progressPercentage":45`,
 		},
 		"metrics of the wrong type": {
 			body:   reportBody(`"progressPercentage":45,"metrics":{"loss":"0.5"}`),

@@ -4,9 +4,11 @@ package frozen
 
 import (
 	"bytes"
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -103,6 +105,39 @@ func TestFrozenWorkdirRestart(t *testing.T) {
 			"trainjob-logs/restarted/pod-0-attempt-002.log": "step 200\n",
 			"trainjob-logs/restarted/pod-0-attempt-003.log": "step 300\n",
 		})
+	})
+}
+
+// A restart must keep everything that an earlier launcher has recorded about the TrainJob and its attempts.
+func TestFrozenRunRecord(t *testing.T) {
+	t.Parallel()
+
+	ForEachRecording(t, func(t *testing.T, r Recording) {
+		c := newContainer(t, r)
+		path := filepath.Join(c.dir, launch.LogDir, "restarted", "run-"+c.settings.ID+".json")
+		read := func() (record map[string]any) {
+			if data, err := os.ReadFile(path); !os.IsNotExist(err) { // The first launchers wrote none.
+				must(t, json.Unmarshal(data, &record))
+			}
+			return record
+		}
+		stored := read()
+
+		c.upload(t, nil) // The run has unpacked its code.
+		wrapper := decode[trainer.TrainJob](t, r, "TrainJob", "restarted").Spec.Trainer.Command
+		c.run(t, append(wrapper, "true"), "", "TRAINJOB_ATTEMPT=3")
+
+		got := read()
+		attempts, _ := got["attempts"].([]any)
+		if len(attempts) == 0 || attempts[len(attempts)-1].(map[string]any)["attempt"] != 3.0 {
+			t.Fatalf("got record %v, want one that ends with attempt 3", got)
+		}
+		got["attempts"] = attempts[:len(attempts)-1]
+		for key, want := range stored {
+			if !reflect.DeepEqual(got[key], want) {
+				t.Errorf("%s is %v, want the stored value %v", key, got[key], want)
+			}
+		}
 	})
 }
 

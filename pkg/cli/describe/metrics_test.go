@@ -122,6 +122,11 @@ func TestOnlyCompleteRunsWin(t *testing.T) {
 		t.Errorf("got warnings %q, want one about both values that are not final", &warnings)
 	}
 
+	WarnAboutOrder(&warnings, runs[4:], order)
+	if !strings.Contains(warnings.String(), "its state is Running") {
+		t.Errorf("got warnings %q, want one because no run is Complete", &warnings)
+	}
+
 	if err := Sort(runs[3:], order); !strings.Contains(fmt.Sprint(err), "no Complete TrainJob") {
 		t.Errorf("got error %v, want one because the only Complete run has diverged", err)
 	}

@@ -21,15 +21,15 @@ func TestStatusTable(t *testing.T) {
 	s.setState(t, "c", trainer.TrainJobFailed, trainer.Metric{Name: "loss", Value: "10"})
 	s.setState(t, "d", trainer.TrainJobComplete, trainer.Metric{Name: "loss", Value: "9"})
 
-	table := s.Start(t, "status", "-l", "sweep=lr", "--sort-by=loss").ExpectExit(0, "Failed (ReasonFailed)", "80%", "PROGRESS  LOSS  X Y  MESSAGE")
+	table := s.Start(t, "status", "-l", "sweep=lr", "--sort-by=loss").ExpectExit(0, "Failed (ReasonFailed)", "80%", "9 (at 80%)", "X Y")
 	t.Log("\n" + table.Transcript())
 	if out := table.Output(); strings.Count(out, "\n") != 5 || strings.ContainsAny(out, "\x1b\a") {
 		t.Errorf("got %q, want five lines without control characters", out)
 	}
 
-	s.Start(t, "status", "-l", "sweep=lr", "--sort-by=loss", "-o", "jsonpath={.items[*].name}").ExpectExit(0, "d c a b")
-	highest := s.Start(t, "status", "-l", "sweep=lr", "--sort-by=loss", "--descending", "-o", "name").ExpectExit(0, "its state is Failed")
-	expectStdout(t, highest, namePrefix+"c\n"+namePrefix+"d\n"+namePrefix+"a\n"+namePrefix+"b\n")
+	s.Start(t, "status", "-l", "sweep=lr", "--sort-by=loss", "-o", "jsonpath={.items[*].name}").ExpectExit(0, "d a c b")
+	highest := s.Start(t, "status", "-l", "sweep=lr", "--sort-by=loss", "--descending", "-o", "name").ExpectExit(0, "by d at 80%, a at 80%")
+	expectStdout(t, highest, namePrefix+"d\n"+namePrefix+"a\n"+namePrefix+"c\n"+namePrefix+"b\n")
 	expectStdout(t, s.Start(t, "status", "-l", "sweep=lr", "--sort-by=los", "-o", "name").ExpectExit(1, `"loss"`), "")
 }
 

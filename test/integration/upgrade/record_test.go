@@ -26,6 +26,7 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 	"github.com/trainjob/controller/test/util/plugin"
+	"github.com/trainjob/controller/test/util/podstatus"
 	"github.com/trainjob/controller/test/util/postgres"
 )
 
@@ -41,6 +42,7 @@ checkpoint = pathlib.Path("checkpoint")
 step = int(checkpoint.read_text()) + 100 if checkpoint.exists() else 100
 checkpoint.write_text(str(step))
 pathlib.Path("config.txt").write_text("changed by the program")
+pathlib.Path("metrics.json").write_text('{"loss": %g, "grad_norm": NaN}' % (1 / step))
 print("step", step)
 `
 
@@ -119,7 +121,7 @@ func createTrainJobs(t *testing.T, namespace string) {
 	env.WaitForAttempt(t, namespace, "restarted", 1)
 	crashPod(t, namespace, "restarted")
 	crashPod(t, namespace, "failed")
-	env.ReleasePods(t, namespace, "complete", "")
+	succeedWithResult(t, namespace, "complete")
 	env.ReleasePods(t, namespace, "deleted", "")
 
 	env.WaitForState(t, namespace, "suspended", trainer.TrainJobSuspended, "", harness.Timeout)
@@ -167,6 +169,18 @@ func reportProgress(t *testing.T, namespace, name string) {
 		env.WaitForField(t, namespace, "trainjob/"+name, "{.status.trainerStatus.progressPercentage}", fmt.Sprint(percent))
 		time.Sleep(2 * time.Second) // The history keeps one report per second.
 	}
+}
+
+// succeedWithResult ends the pods of a TrainJob with a termination message, which a simulated node does not write.
+func succeedWithResult(t *testing.T, namespace, name string) {
+	for _, pod := range env.WaitForPods(t, namespace, name, 2) {
+		podstatus.Exit(&pod, trainer.ContainerNode, corev1.ContainerStateTerminated{Message: "trainjob-metrics/v1\n" + `{"f1": 0.9}`}, metav1.Now())
+		podstatus.Finish(&pod, metav1.Now())
+		pod.ResourceVersion = ""
+		_, err := env.Core.CoreV1().Pods(namespace).UpdateStatus(t.Context(), &pod, metav1.UpdateOptions{})
+		harness.Must(t, err)
+	}
+	env.WaitForField(t, namespace, "trainjob/"+name, `{.status.trainerStatus.metrics[?(@.source=="Result")].name}`, "f1")
 }
 
 // runLauncher runs two attempts of a TrainJob's command with the launcher in its Secret, because a
