@@ -38,8 +38,8 @@ func startReplicas(t *testing.T, e *harness.Env, isSlow func(path string) bool) 
 			body, err := io.ReadAll(request.Body)
 			time.Sleep(slowWrite)
 			// The proxy does not cancel a write whose client has timed out, as the API server would. The
-			// writes of reports are those without a resourceVersion.
-			if err != nil || !bytes.Contains(body, []byte(`"resourceVersion"`)) {
+			// writes of reports are those with lastProgressTime.
+			if err != nil || bytes.Contains(body, []byte(`"lastProgressTime"`)) {
 				return nil, context.DeadlineExceeded
 			}
 			request.Body = io.NopCloser(bytes.NewReader(body))
