@@ -29,7 +29,7 @@ class Record:
 
     def __init__(self, directory: pathlib.Path, settings: dict[str, Any], metrics_file: str) -> None:
         self.path = directory / log.DIRECTORY / settings["name"] / f"run-{settings['id']}.json"
-        self.description = {
+        self.description: dict[str, Any] = {
             "version": VERSION,
             **{key: settings[key] for key in ("name", "id", "command", "commit", "modified", "image") if key in settings},
             "metricsFile": metrics_file,
