@@ -78,7 +78,8 @@ func TestPluginSweep(t *testing.T) {
 
 	plugin.WriteFile(t, shell.Path("gpt"), "train.py", strings.Replace(script, "range(100)", "range(1000)", 1)+crashAfterBestResult)
 	run(guide.Blocks[0])
-	harness.ExpectOutput(t, run(guide.Blocks[1]), "lr-…-3e-3 Complete …\nlr-…-1e-1 Complete … NaN -\nlr-…-1e-2 Failed … the upload has failed…")
+	harness.ExpectOutput(t, run(guide.Blocks[1]),
+		"lr-…-3e-3 Complete …\nlr-…-1e-1 Complete … NaN -\nlr-…-1e-2 Failed … the upload has failed…")
 	best := expectFetched("lr-*-3e-3-*")
 
 	jobSets, err := env.JobSet.JobsetV1alpha2().JobSets(p.namespace).List(t.Context(), metav1.ListOptions{})

@@ -67,7 +67,9 @@ func (c container) run(t *testing.T, command []string, want string, env ...strin
 	}
 
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
-	cmd.Env = append(os.Environ(), env...)
+	message := filepath.Join(c.root, "message")
+	must(t, os.WriteFile(message, nil, 0o644))
+	cmd.Env = slices.Concat(os.Environ(), env, []string{"TRAINJOB_TERMINATION_LOG=" + message})
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 		t.Fatalf("got error %v, want success and the output %q:\n%s", err, want, out)
 	}

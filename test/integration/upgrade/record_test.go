@@ -198,7 +198,8 @@ func runLauncher(t *testing.T, namespace, name string) []byte {
 	command[1] = strings.Replace(command[1], launch.RootDir, root, 1)
 	for _, attempt := range []string{"1", "2"} {
 		cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
-		cmd.Env = append(os.Environ(), "TRAINJOB_ATTEMPT="+attempt)
+		plugin.WriteFile(t, root, "message", "")
+		cmd.Env = append(os.Environ(), "TRAINJOB_ATTEMPT="+attempt, "TRAINJOB_TERMINATION_LOG="+filepath.Join(root, "message"))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("the launcher failed: %v\n%s", err, out)
 		}

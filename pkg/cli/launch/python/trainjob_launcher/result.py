@@ -28,7 +28,8 @@ def is_pod_zero() -> bool:
 
 
 def message_path(settings: dict[str, Any]) -> str:
-    return str(settings.get("messagePath", "/dev/termination-log"))
+    """Returns the same file as the worker hook uses, if the pod has one."""
+    return os.environ.get("TRAINJOB_TERMINATION_LOG") or str(settings.get("messagePath", "/dev/termination-log"))
 
 
 class Result:
