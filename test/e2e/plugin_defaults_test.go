@@ -20,6 +20,7 @@ func TestPluginDefaults(t *testing.T) {
 
 	for name, test := range map[string]func(*testing.T){
 		"Credentials":      testDefaultsCredentials,
+		"Arguments":        testDefaultsArguments,
 		"PlaceForResults":  testDefaultsPlaceForResults,
 		"FetchedResults":   testDefaultsFetchedResults,
 		"CopyAfterSuspend": testDefaultsCopyAfterSuspend,
@@ -54,6 +55,28 @@ print(os.environ["HF_TOKEN"][::-1], os.environ["WANDB_API_KEY"][::-1])`)
 	env.DeleteTrainJob(t, p.namespace, p.job)
 	p.job = "job-2"
 	p.user.Start(t, "logs", "-f", p.job).ExpectExit(0, reversed)
+}
+
+// testDefaultsArguments verifies that the kubelet, torchrun and a shell pass on a credential from the Secret unchanged.
+func testDefaultsArguments(t *testing.T) {
+	p := newLocalProject(t, "torch-distributed")
+	p.write("show.py", `import sys
+print(sys.argv[-1][::-1])`)
+	const password = `hunter $(HOME)$$ ${local_rank}&"`
+	const reversed = `"&}knar_lacol{$ $$)EMOH($ retnuh` + "\n"
+
+	for name, args := range map[string][]string{
+		"torchrun": {"show.py", "--password", password},
+		"python":   {"python", "show.py", "--password", password},
+		"shell":    {"python show.py --password '" + password + "' | cat"},
+	} {
+		p.job = name
+		p.run(append([]string{"--nodes=1", "--processes=1", "--"}, args...)...).ExpectExit(0, reversed)
+	}
+
+	if visible := env.Kubectl(t, "-n", p.namespace, "get", "trainjobs,pods", "-o", "yaml"); strings.Contains(visible, "hunter") {
+		t.Errorf("the password is outside of the Secret:\n%s", visible)
+	}
 }
 
 func testDefaultsPlaceForResults(t *testing.T) {

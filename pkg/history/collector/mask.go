@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"path"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
@@ -21,15 +23,11 @@ type masker struct {
 }
 
 // mask masks the secrets in decoded JSON, in place where possible, and reports whether it changed
-// anything. field is the name of the field that holds value. Training metrics and Secret references
-// are not masked.
+// anything. field is the name of the field that holds value. Names, training metrics and Secret
+// references are not masked.
 func (m masker) mask(field string, value any) (masked any, changed bool) {
 	// maskChild returns a map value or slice element with its secrets masked.
-	maskChild := func(field string, element any, secret bool) any {
-		if secret {
-			changed = changed || element != redact.MaskedValue
-			return redact.MaskedValue
-		}
+	maskChild := func(field string, element any) any {
 		element, ok := m.mask(field, element)
 		changed = changed || ok
 		return element
@@ -40,13 +38,21 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 		text := redact.MaskSecrets(v)
 		return text, text != v
 	case map[string]any:
+		changed = maskCommandLine(v)
 		name, _ := v["name"].(string)
 		for key, element := range v {
-			if field == "trainerStatus" && key == "metrics" {
-				continue
+			text, isText := element.(string)
+			switch {
+			case field == "trainerStatus" && key == "metrics":
+			case isText && isLabel(field, text):
+				v[key] = redact.MaskLabel(text)
+				changed = changed || v[key] != text
+			case m.isSecretEntry(field, name, key, text):
+				v[key] = redact.MaskedValue
+				changed = changed || text != redact.MaskedValue
+			case !isName(key, text):
+				v[key] = maskChild(key, element)
 			}
-			text, _ := element.(string)
-			v[key] = maskChild(key, element, m.isSecretEntry(field, name, key, text))
 		}
 	case []any:
 		isCommand := field == "command" || field == "args"
@@ -54,15 +60,62 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 			return []any{redact.MaskedValue}, len(v) > 1 || v[0] != redact.MaskedValue
 		}
 
-		previous := ""
+		if isCommand {
+			field = "" // maskCommandLine has masked the strings, but not those of a nested list.
+		} else {
+			changed = maskArguments(v) // An external runtime can have arguments in any list.
+		}
 		for i, element := range v {
-			text, _ := element.(string)
-			v[i] = maskChild(field, element, isSecretArgument(previous, text))
-			previous = text
+			if _, isText := element.(string); !isText {
+				v[i] = maskChild(field, element)
+			}
 		}
 	}
 
 	return value, changed
+}
+
+// maskCommandLine masks the command and the arguments of an object such as a container. The value of
+// a flag that ends the command is the first argument.
+func maskCommandLine(object map[string]any) (changed bool) {
+	command, _ := object["command"].([]any)
+	args, _ := object["args"].([]any)
+
+	line := slices.Concat(command, args)
+	changed = maskArguments(line)
+	copy(args, line[copy(command, line):])
+
+	return changed
+}
+
+// maskArguments masks the strings of a list in place, as a command line.
+func maskArguments(list []any) (changed bool) {
+	args := make([]string, len(list))
+	for i, element := range list {
+		args[i], _ = element.(string)
+	}
+
+	for i, masked := range redact.MaskArguments(args) {
+		if masked != args[i] {
+			list[i] = masked
+			changed = true
+		}
+	}
+
+	return changed
+}
+
+// isLabel reports whether an entry of the object in a field is a label. Nothing has validated the
+// labels of a template, so they can have any text.
+func isLabel(field, text string) bool {
+	return (field == "labels" || field == "matchLabels") && len(content.IsLabelValue(text)) == 0
+}
+
+// isName reports whether an entry such as podName: text is the name of an object.
+func isName(key, text string) bool {
+	isNameField := key == "name" || key == "namespace" || strings.HasSuffix(key, "Name")
+
+	return isNameField && len(content.IsDNS1123Subdomain(text)) == 0
 }
 
 // isSecretEntry reports whether the entry key: text of a JSON object must be masked entirely. field
@@ -82,12 +135,6 @@ func (m masker) isSecretEntry(field, name, key, text string) bool {
 	}
 
 	return false
-}
-
-// isSecretArgument reports whether a command-line argument is the value of a preceding flag such as --token.
-func isSecretArgument(previous, argument string) bool {
-	followsFlag := strings.HasPrefix(previous, "-") && !strings.ContainsAny(previous, "= ") && !strings.HasPrefix(argument, "--")
-	return followsFlag && redact.IsSecret(previous, argument)
 }
 
 // maskObject returns a copy of object with secrets masked, or object itself if it contains none.

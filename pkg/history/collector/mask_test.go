@@ -48,6 +48,44 @@ func TestTrimSecretMasking(t *testing.T) {
 	}
 }
 
+func TestMaskCommandLine(t *testing.T) {
+	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{
+		Command: []string{"train", "--db-password=k7&Vq9x T2", "--hf_token"},
+		Args:    []string{"$Vq9x", "--token_mixer=conv", "--token_dtype", "uint16"},
+	}))
+	want := &trainer.Trainer{
+		Command: []string{"train", "--db-password=(masked)", "--hf_token"},
+		Args:    []string{"(masked)", "--token_mixer=conv", "--token_dtype", "uint16"},
+	}
+	if diff := cmp.Diff(want, newFixture(t).trim(job).(*trainer.TrainJob).Spec.Trainer); diff != "" {
+		t.Errorf("unexpected trainer (-want +got):\n%s", diff)
+	}
+
+	snapshot := "spec: {node: {command: [train, --hf_token], args: [Vq9x]}, flags: [--token, Vq9x], args: [[--token, Vq9x]], " +
+		"labels: {a: token=Vq9x}, name: token=Vq9x}"
+	if got := (masker{}).maskYAML(snapshot); got == "" || strings.Contains(got, "Vq9x") {
+		t.Errorf("expected a snapshot without the secret, got:\n%s", got)
+	}
+}
+
+func TestNamesAreNotMasked(t *testing.T) {
+	token := "sk-" + strings.Repeat("a3", 16)
+	for _, name := range []string{"sk-bert-finetune-lr-0001", "xlmr-sk-finetune-lr-3e-5-seed-42", token} {
+		job := builders.TrainJob(name)
+		job.UID = "uid"
+		job.Namespace = name
+		job.Spec.RuntimeRef.Name = name
+		job.Labels = map[string]string{"exp": "sk-learn-baseline-comparison", "token": "bpe", "part": "a." + token, "leak": token}
+		job.Status.LastFailure = &trainer.Failure{PodName: name + "-node-0-0-x7k2p", Message: "pod sk-bert-finetune-lr-0001-node-0-0 failed"}
+
+		want := job.DeepCopy()
+		want.Labels["leak"] = "(masked)"
+		if diff := cmp.Diff(want, newFixture(t).trim(job)); diff != "" {
+			t.Errorf("unexpected TrainJob (-want +got):\n%s", diff)
+		}
+	}
+}
+
 func TestMaskTrainJobWithUnparsableTime(t *testing.T) {
 	job := jobWithSecrets()
 	late := metav1.Date(10000, time.January, 1, 0, 0, 0, 0, time.UTC)

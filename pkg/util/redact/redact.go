@@ -21,29 +21,49 @@ var dataKeyQualifiers = []string{
 // wordPattern matches a word such as text, TEXT or questionText2, but rarely random letters of mixed case.
 const wordPattern = `([A-Z]{1,10}|[A-Za-z][a-z]{0,19}([A-Z][a-z]{2,19}){0,2})\d{0,2}`
 
+// literalPattern matches a number with an optional unit, or a constant.
+const literalPattern = `([-+]?(\d{1,12}(\.\d*)?|\.\d+)([eE][-+]?\d+)?(%|[mnuµ]?s|[kKMB])?(/\w{1,6})?|(?i:-?inf|nan|true|false|none|null))`
+
+// tokenPattern matches Hugging Face, GitHub, GitLab, OpenAI, Anthropic and Slack tokens, AWS access key
+// IDs, and JWTs. After "sk-", it requires more than a name such as sk-bert-finetune-lr-0001 has.
+const tokenPattern = `((hf|gh[pos])_[A-Za-z0-9]{30,}|(github_pat_|glpat-|xox[abp]-)[\w-]{20,}|` +
+	`sk-([A-Za-z0-9]+-){0,2}[A-Za-z0-9]{32}[\w-]*|sk-(proj|svcacct|admin|ant)-[\w-]{64,}|` +
+	`A[KS]IA[A-Z0-9]{16}|eyJ[\w-]+\.eyJ[\w.-]+)`
+
 var (
+	tokenRegexp      = regexp.MustCompile(`\b` + tokenPattern)
+	wholeTokenRegexp = regexp.MustCompile(`^` + tokenPattern + `$`)
+	// webhookRegexp matches a URL that is all it takes to post to Slack or Discord, and captures its public part.
+	webhookRegexp = regexp.MustCompile(`(hooks\.slack\.com/\w+/|discord(?:app)?\.com/api/(?:v\d+/)?webhooks/)[\w/-]+`)
+
 	// secretNameRegexp matches the names of settings that typically hold secrets. It does not match
 	// common training settings such as TOKENIZERS_PARALLELISM and MAX_TOKENS.
 	secretNameRegexp = regexp.MustCompile(`(?i)(token|secret|password|passwd|passphrase|credentials?|` +
 		`(api|access|account|private|secret)_?key)([^a-z]|$)` +
-		`|(^|[^a-z])(auth|authorization|cookie|pass|pwd|keys?|sig|signature)([^a-z]|$)`)
+		`|(^|[^a-z])(auth|authorization|cookie|pass|pwd|keys?|sig|signature)([^a-z]|$)|(^|[^a-z])(pat|pw)$`)
 	// secretNameHints has a substring of every match of secretNameRegexp, which is too slow to run
 	// on each word of a log.
-	secretNameHints = []string{"token", "secret", "pass", "credential", "key", "auth", "cookie", "pwd", "sig"}
+	secretNameHints = []string{"token", "secret", "pass", "credential", "key", "auth", "cookie", "pw", "pat", "sig"}
 	// passwordNameRegexp matches the names of settings that are treated as secrets even if the
 	// value is numeric.
-	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd)|PASS$|-pass$|^pass$`)
+	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd)|PASS$|PW$|-pass$|^pass$`)
 	// tokenizerNameRegexp matches the names of a tokenizer's special tokens.
 	tokenizerNameRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(bos|eos|pad|unk|sep|cls|mask)[_-]token`)
+	// textTokenRegexp matches the end of a name in which a token is probably a piece of text: after a
+	// word such as "stop", or before another word, as in --token_mixer.
+	textTokenRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(stop|start|end|placeholder|initializer|class|instance|image)[_-]token$` +
+		`|token([_-][a-z]+)+$`)
+	// specialTokenRegexp matches a value that starts with a token such as <|im_end|> or [MASK].
+	specialTokenRegexp = regexp.MustCompile(`^(<[|/]?[A-Za-z][\w-]{0,23}\|?>|\[[A-Z_]{2,12}\])`)
 	// dataKeyRegexp matches the end of the name of a setting that selects a field of a dataset or a
 	// dictionary, such as --input_key. Any other kind of key is assumed to be a credential.
 	dataKeyRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(` + strings.Join(dataKeyQualifiers, "|") + `)s?[_.-]keys?$` +
 		`|^-*key[_.-](column|col|field|name|prefix)s?$`)
 	// fieldNamesRegexp matches a value that starts with a list of short words, unlike a random credential.
 	fieldNamesRegexp = regexp.MustCompile(`^` + wordPattern + `([_./,-]+(` + wordPattern + `|\d{1,3}))*,?([\s;&|)}\]"'\\]|$)`)
-	// literalRegexp matches a number with an optional unit, or a constant, at the start of a value.
-	literalRegexp = regexp.MustCompile(`^([-+]?(\d{1,12}(\.\d*)?|\.\d+)([eE][-+]?\d+)?(%|[mnuµ]?s|[kKMB])?(/\w{1,6})?` +
-		`|(?i:-?inf|nan|true|false|none|null))([\s,;&|)}\]"'\\]|$)`)
+	// literalsRegexp matches a value that has only literals, and leadingLiteralRegexp captures one at the start of a text.
+	literalsRegexp       = regexp.MustCompile(`^` + literalPattern + `([, ]+` + literalPattern + `)*$`)
+	leadingLiteralRegexp = regexp.MustCompile(`^` + literalPattern + `([\s,;&|)}\]"'\\]|$)`)
 	// expressionRegexp matches code that refers to a secret without containing it, such as
 	// $HF_TOKEN or os.environ["HF_TOKEN"].
 	expressionRegexp = regexp.MustCompile(`^(\$[({A-Z_]|[a-z_]+(\.\w+)+[(\[]|(tensor|array|getenv|getpass)\(|` +
@@ -93,11 +113,14 @@ var (
 			pattern:     regexp.MustCompile(`(wandb login (?:--\S+ )*|(?:docker|podman) login (?:\S+ ){0,4}-p )\w\S*`),
 			replacement: "${1}" + MaskedValue,
 		},
-		// Hugging Face, GitHub, GitLab, OpenAI, Anthropic and Slack tokens, AWS access key IDs, and JWTs.
 		{
-			hints: []string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
-			pattern: regexp.MustCompile(`\b((hf|gh[pos])_[A-Za-z0-9]{30,}|(github_pat_|glpat-|sk-|xox[abp]-)[\w-]{20,}|` +
-				`A[KS]IA[A-Z0-9]{16}|eyJ[\w-]+\.eyJ[\w.-]+)`),
+			hints:       []string{"hooks.slack.com/", "/webhooks/"},
+			pattern:     webhookRegexp,
+			replacement: "${1}" + MaskedValue,
+		},
+		{
+			hints:       []string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
+			pattern:     tokenRegexp,
 			replacement: MaskedValue,
 		},
 	}
@@ -141,7 +164,28 @@ func IsSecret(name, value string) bool {
 		return secretNameRegexp.MatchString(name[:match[0]])
 	}
 
-	return !literalRegexp.MatchString(value) || passwordNameRegexp.MatchString(name)
+	// A service generates its access tokens, so they are never words.
+	isWord := textTokenRegexp.MatchString(name) && fieldNamesRegexp.MatchString(value)
+	if isWord || specialTokenRegexp.MatchString(value) {
+		return secretNameRegexp.MatchString(strings.ReplaceAll(strings.ToLower(name), "token", ""))
+	}
+
+	return !literalsRegexp.MatchString(value) || passwordNameRegexp.MatchString(name)
+}
+
+// ContainsToken reports whether text has a credential that its format identifies, whatever its name.
+func ContainsToken(text string) bool {
+	return tokenRegexp.MatchString(text) || webhookRegexp.MatchString(text)
+}
+
+// MaskLabel masks the value of a label if all of it has the format of a known token. Users select
+// their TrainJobs by any other value.
+func MaskLabel(value string) string {
+	if wholeTokenRegexp.MatchString(value) {
+		return MaskedValue
+	}
+
+	return value
 }
 
 // MaskSecrets replaces the secrets in text with MaskedValue, on a best-effort basis. It detects
@@ -166,8 +210,9 @@ func MaskSecrets(text string) string {
 		}
 
 		name := text[i : i+length]
+		isQuotedFlag := strings.HasSuffix(text[:i], "'") && strings.HasPrefix(name, "--")
 		i += max(length, 1)
-		if start, end := findSecret(name, text[i:]); start < end {
+		if start, end := findSecret(name, text[i:], isQuotedFlag); start < end {
 			masked.WriteString(text[copied : i+start])
 			masked.WriteString(MaskedValue)
 			i += end
@@ -193,8 +238,9 @@ func endsName(r rune) bool {
 }
 
 // findSecret returns the position of a secret value in text, or an empty range if there is none.
-// text is the input that follows the setting's name.
-func findSecret(name, text string) (start, end int) {
+// text is the input that follows the setting's name. isQuotedFlag specifies that a quote precedes the
+// name, as in '--password=a&b'.
+func findSecret(name, text string, isQuotedFlag bool) (start, end int) {
 	lower := strings.ToLower(name)
 	hasHint := slices.ContainsFunc(secretNameHints, func(hint string) bool { return strings.Contains(lower, hint) })
 	if !hasHint || !secretNameRegexp.MatchString(name) {
@@ -214,7 +260,9 @@ func findSecret(name, text string) (start, end int) {
 
 	start = len(match[0])
 	quote := ""
-	if match := openingQuoteRegexp.FindStringSubmatch(peek()); match != nil {
+	if isQuotedFlag && syntax == shellAssignment {
+		quote = "'"
+	} else if match := openingQuoteRegexp.FindStringSubmatch(peek()); match != nil {
 		quote = match[1]
 		start += len(match[0])
 	}
@@ -251,6 +299,9 @@ func findSecret(name, text string) (start, end int) {
 // separatorRegexp, quote is the value's opening quote, if any, and value is the text that follows
 // it.
 func isSecretAssignment(name string, syntax int, quote, value string) bool {
+	if match := leadingLiteralRegexp.FindStringSubmatch(value); match != nil {
+		value = match[1]
+	}
 	if !IsSecret(name, value) || strings.HasPrefix(value, MaskedValue) || isExpression(quote, value) {
 		return false
 	}
@@ -278,14 +329,19 @@ func isExpression(quote, value string) bool {
 	return isEvaluated && expressionRegexp.MatchString(value)
 }
 
+// shellQuoteInQuotes is how a command line has a single quote between single quotes.
+const shellQuoteInQuotes = `'\''`
+
 // quotedValueLength returns the index of the closing quote in text, or the length of text if it was
 // truncated.
 func quotedValueLength(text, quote string) int {
 	for i := 0; i < len(text); i++ {
-		if strings.HasPrefix(text[i:], quote) {
+		switch {
+		case strings.HasPrefix(text[i:], shellQuoteInQuotes):
+			i += len(shellQuoteInQuotes) - 1
+		case strings.HasPrefix(text[i:], quote):
 			return i
-		}
-		if text[i] == '\\' {
+		case text[i] == '\\':
 			i++
 		}
 	}

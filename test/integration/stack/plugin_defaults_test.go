@@ -174,6 +174,62 @@ func TestPluginRunCredentials(t *testing.T) {
 	}
 }
 
+func TestPluginRunCredentialsInCommand(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	token := "hf_" + strings.Repeat("hunter", 6)
+	want := map[string]string{
+		"FILE_TOKEN":          "hunter0",
+		"GH_PAT":              "hunter1",
+		"DB_PW":               "hunter2",
+		"SLACK":               "https://hooks.slack.com/services/T0/B0/hunter3",
+		"DISCORD":             "https://discord.com/api/webhooks/1/hunter4",
+		"TRAINJOB_ARGUMENT_1": token,
+		"TRAINJOB_ARGUMENT_2": "k7&hunter5",
+	}
+	plugin.WriteFile(t, p.dir, "job.yaml",
+		"{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, spec: {trainer: {env: [{name: FILE_TOKEN, value: hunter0}]}}}")
+	flags := "--detach --name=first -f " + filepath.Join(p.dir, "job.yaml")
+	for _, name := range []string{"GH_PAT", "DB_PW", "SLACK", "DISCORD"} {
+		flags += " -e " + name + "=" + want[name]
+	}
+
+	const masked = "train.py --hub_token (masked) --db-password=(masked) --stop_token END\n"
+	p.run(t, flags+" -- train.py --hub_token "+token+" --db-password=k7&hunter5 --stop_token END").ExpectExit(0, masked)
+	p.Start(t, "status", "first").ExpectExit(0, masked)
+	p.Start(t, "rerun", "first", "--name=copy").ExpectExit(0)
+	p.expectCredentials(t, "first", want)
+	p.expectCredentials(t, "copy", want)
+
+	t.Log("An exported TrainJob passes on its environment variables, but not the credentials of its command.")
+	plugin.WriteFile(t, p.dir, "job.yaml", env.Kubectl(t, "-n", p.Namespace, "get", "trainjob", "first", "-o", "yaml"))
+	p.run(t, "--detach --name=exported -f "+filepath.Join(p.dir, "job.yaml")+" train.py").ExpectExit(0)
+	maps.DeleteFunc(want, func(name, _ string) bool { return strings.HasPrefix(name, "TRAINJOB_") })
+	p.expectCredentials(t, "exported", want)
+
+	run := func(args ...string) *plugin.Command {
+		return p.Start(t, append([]string{"run", "--dir", p.dir, "--workdir=None", "--nodes=2", "--detach"}, args...)...)
+	}
+	run("--name=shell", "--", "HF_TOKEN="+token+" torchrun train.py | tee log").ExpectExit(0)
+	p.expectCredentials(t, "shell", map[string]string{"TRAINJOB_ARGUMENT_1": token})
+
+	t.Log("A reference in a shell's command line would hide a tool from the controller.")
+	run("--", "swift sft --hub_token "+token).ExpectExit(1, "has an access token", "-e HF_TOKEN")
+	run("--dry-run", "--", "swift sft --hub_token abc").ExpectExit(0, "may have a credential")
+	run("--name=tool", "--", "swift", "sft", "--hub_token", token).ExpectExit(0)
+	node := env.WaitForPods(t, p.Namespace, "tool", 2)[0].Spec.Containers[0]
+	if !slices.ContainsFunc(node.Env, func(variable corev1.EnvVar) bool { return variable.Name == "NNODES" }) {
+		t.Errorf("the controller has not recognized the tool: got %v", node.Env)
+	}
+
+	env.WaitForPods(t, p.Namespace, "first", 1)
+	env.WaitForPods(t, p.Namespace, "shell", 2)
+	visible := env.Kubectl(t, "-n", p.Namespace, "get", "trainjobs,jobsets,jobs,pods,configmaps,events", "-o", "yaml")
+	if strings.Contains(visible, "hunter") {
+		t.Errorf("a credential is outside of the Secrets:\n%s", visible)
+	}
+}
+
 // The test is not parallel, because it sets environment variables.
 func TestPluginRunCopiesSettingsOfController(t *testing.T) {
 	t.Setenv("TRAINJOB_WORKER_HOOK", "Disabled")
