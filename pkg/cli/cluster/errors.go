@@ -26,13 +26,26 @@ func DescribeError(err error) string {
 	return output.TextIf(apierrors.IsForbidden(err), "permission denied: ") + err.Error()
 }
 
+// IsMissingResource reports whether a NotFound error refers to a resource type, and not to an object.
+func IsMissingResource(err error) bool {
+	status, ok := errors.AsType[*apierrors.StatusError](err)
+	if !ok || !apierrors.IsNotFound(err) {
+		return false
+	}
+
+	details := status.ErrStatus.Details
+
+	return details == nil || details.Name == "" || apierrors.IsUnexpectedServerError(err)
+}
+
 // IsOutage reports whether a request failed because of the connection or of a temporary problem of
 // the API server.
 func IsOutage(err error) bool {
 	if _, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err); isUntrusted {
 		return false
 	}
-	if _, ok := errors.AsType[net.Error](err); ok || errors.Is(err, io.ErrUnexpectedEOF) || utilnet.IsHTTP2ConnectionLost(err) {
+	_, isNetError := errors.AsType[net.Error](err)
+	if isNetError || errors.Is(err, io.ErrUnexpectedEOF) || utilnet.IsProbableEOF(err) || utilnet.IsHTTP2ConnectionLost(err) {
 		return true
 	}
 

@@ -41,36 +41,48 @@ type watchCache struct {
 	sync.Mutex
 	// objects holds the cached objects. It is nil if there is no active watch.
 	objects map[types.UID]runtime.Object
-	// err caches a Forbidden or NotFound error, so that the request is not retried.
+	// err caches a Forbidden or NotFound error, so that an optional request is not repeated.
 	err error
 }
 
 // Follow calls step about once per second, and whenever a watched object changes. It stops when
 // step returns true or an error, or when ctx is canceled. While Follow is running, get and list
-// requests are served from watch caches. On a connection error, it prints a warning and retries.
-func (c *Client) Follow(ctx context.Context, warnings io.Writer, step func(context.Context) (done bool, err error)) error {
+// requests are served from watch caches. After an error that a Retrier accepts, it prints a warning
+// and continues. Any error of the first step is final, unless hasConnected specifies that an earlier
+// request has succeeded.
+func (c *Client) Follow(ctx context.Context, warnings io.Writer, hasConnected bool, step func(context.Context) (bool, error)) error {
 	ctx, stopWatches := context.WithCancel(ctx)
 	defer stopWatches()
 
 	c.changed = make(chan struct{}, 1)
 	defer func() { c.changed = nil }()
 
+	var retrier Retrier
+	if hasConnected {
+		retrier.RecordSuccess()
+	}
+
 	var warned bool
-	for first := true; ; first = false {
+	for {
 		done, err := step(ctx)
-		outage := IsOutage(err)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case outage && !first:
+		case err == nil && done:
+			return nil
+		case err == nil:
+			hasConnected = true
+			retrier.RecordSuccess()
+		case hasConnected && retrier.ShouldRetry(err):
+			c.forgetErrors()
 			if !warned {
 				fmt.Fprintf(warnings, "Warning: %v; retrying\n", err)
 			}
-		case done || err != nil:
+		default:
 			return err
 		}
 
-		warned = outage
+		warned = err != nil
 
 		time.Sleep(100 * time.Millisecond) // Coalesce bursts of changes.
 		select {
@@ -78,6 +90,16 @@ func (c *Client) Follow(ctx context.Context, warnings io.Writer, step func(conte
 		case <-c.changed:
 		case <-time.After(time.Second):
 		}
+	}
+}
+
+// forgetErrors makes the next reads repeat the requests that were rejected.
+func (c *Client) forgetErrors() {
+	for _, source := range c.sources.Range {
+		s := source.(*watchCache)
+		s.Lock()
+		s.err = nil
+		s.Unlock()
 	}
 }
 

@@ -72,12 +72,19 @@ func getPodSettings(pod *corev1.Pod) launch.Settings {
 func waitForStoppingPods(ctx context.Context, c *cluster.Client, w *output.Writer, place string, selects func(*corev1.Pod) bool) error {
 	start := time.Now()
 	var announced bool
+	var retrier cluster.Retrier
 
 	return wait.PollUntilContextCancel(ctx, stopPollInterval, true, func(ctx context.Context) (bool, error) {
 		pods, err := listStoppingPods(ctx, c, selects)
+		if err != nil && announced && retrier.ShouldRetry(err) {
+			c.Warn(err.Error() + "; retrying")
+			return false, nil
+		}
 		if err != nil {
 			return true, SkipCheck(c, "pods are still saving to "+place, err)
 		}
+
+		retrier.RecordSuccess()
 		if len(pods) == 0 {
 			return true, nil
 		}

@@ -27,9 +27,6 @@ import (
 const (
 	// retryInterval is short and constant, because a TTL can delete a TrainJob soon after an outage.
 	retryInterval = time.Second
-	// startupPeriod is how long a restarted API server can reject valid requests, because it has not
-	// loaded its CRDs or RBAC rules yet.
-	startupPeriod = 30 * time.Second
 	// maxListedNames is the maximum number of TrainJobs that a message names.
 	maxListedNames = 10
 )
@@ -51,10 +48,7 @@ type waiter struct {
 	// failed is true if a result is not Complete.
 	failed bool
 
-	// mayBeRestarting is true once an error can be that of an API server that is starting.
-	mayBeRestarting bool
-	// rejectedSince is the time of the first of the current errors that are not outages.
-	rejectedSince time.Time
+	retrier cluster.Retrier
 	// warned is true from a warning until the next watch starts.
 	warned bool
 }
@@ -80,7 +74,7 @@ func (w *waiter) wait(ctx context.Context) error {
 		case apierrors.IsResourceExpired(err) || apierrors.IsGone(err):
 			w.resourceVersion = ""
 		case err == nil: // The API server ends every watch after a while.
-		case !w.shouldRetry(err):
+		case !w.retrier.ShouldRetry(err):
 			return err
 		case !w.warned:
 			w.Stderr.Printf("Warning: %s; retrying\n", cmdutil.ErrorWithHint(err))
@@ -92,22 +86,6 @@ func (w *waiter) wait(ctx context.Context) error {
 		case <-time.After(retryInterval):
 		}
 	}
-}
-
-// shouldRetry records an error, and reports whether it can be temporary.
-func (w *waiter) shouldRetry(err error) bool {
-	if cluster.IsOutage(err) {
-		w.mayBeRestarting = true
-		w.rejectedSince = time.Time{}
-		return true
-	}
-
-	isRejection := apierrors.IsNotFound(err) || apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)
-	if w.rejectedSince.IsZero() {
-		w.rejectedSince = time.Now()
-	}
-
-	return isRejection && w.mayBeRestarting && time.Since(w.rejectedSince) < startupPeriod
 }
 
 // listOptions selects at least the TrainJobs to wait for. It has no label selector, with which a
@@ -138,8 +116,7 @@ func (w *waiter) listAndWatch(ctx context.Context) error {
 	}
 	defer changes.Stop()
 
-	w.mayBeRestarting = true
-	w.rejectedSince = time.Time{}
+	w.retrier.RecordSuccess()
 	w.warned = false
 
 	for change := range changes.ResultChan() {
