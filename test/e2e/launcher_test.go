@@ -147,7 +147,7 @@ func testLauncherPipeline(t *testing.T) {
 
 	// The Job deletes pod 0, unless it has failed first.
 	env.Kubectl(t, "-n", p.namespace, "delete", "pods", "--all")
-	logs := p.user.Start(t, "logs", p.job, "--index=0", "--tail=200").ExpectExit(0, "attempt 2 rank 0 step", "job:trainjob-logs")
+	logs := p.user.Start(t, "logs", p.job, "--index=0", "--tail=200").ExpectExit(0, "attempt 2 rank 0 step", "from directory job")
 	t.Log(strings.Replace(logs.Output(), logs.Stdout(), "...\n", 1))
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -106,6 +107,25 @@ func (p *logPrinter) print(response io.Reader) error {
 
 		p.printed = position
 		if err := p.printSegment(segment); err != nil {
+			return err
+		}
+	}
+}
+
+// PrintFile prints a log without timestamps, as that of the pod with an index.
+func (l *Selection) PrintFile(index int, log io.Reader) error {
+	printer := &logPrinter{out: l.Out, prefix: fmt.Sprintf("[pod %d] ", index)}
+	reader := bufio.NewReader(log)
+	for {
+		segment, err := readSegment(reader)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+
+		if err := printer.printSegment(segment); err != nil {
 			return err
 		}
 	}

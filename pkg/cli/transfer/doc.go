@@ -1,6 +1,7 @@
-// Package transfer copies a file or a directory out of a container.
+// Package transfer copies a file or a directory out of a container, and reads the logs and the
+// records of a working directory.
 //
-// The container needs only Python. It writes a tar archive, in which the path to copy is named ".".
+// The container needs only Python. For a copy, it writes a tar archive, in which the path to copy is named ".".
 // Global PAX headers carry the total size, the digest of each file and the end of the transfer. The
 // container is untrusted.
 package transfer

@@ -175,7 +175,18 @@ def describe_missing(path):
     return f"{path} not found: {os.path.abspath(parent)} contains {listing or 'no files'}"
 
 
-def send(directory, source):
+def withhold(path: str, info: os.stat_result, periods: list) -> bool:
+    """Reports whether another TrainJob can have written a path, and tells the client. The path of a log names its TrainJob."""
+    writers = {period["name"] for period in periods if period["start"] <= info.st_mtime <= period["end"]}
+    if not writers or os.path.relpath(path).split("/")[0] == "trainjob-logs":
+        return False
+    for writer in sorted(writers):
+        send_message("withheld", f"{writer}/{os.path.normpath(path)}")
+    return True
+
+
+def send(directory, source, encoded_periods):
+    periods = json.loads(encoded_periods) or []
     try:
         os.chdir(directory)
         top = os.stat(source)
@@ -195,10 +206,12 @@ def send(directory, source):
             elif stat.S_ISDIR(info.st_mode):
                 send_header(name, tarfile.DIRTYPE)
             elif stat.S_ISLNK(info.st_mode):
-                send_header(name, tarfile.SYMTYPE, linkname=read_link(path, source), pax_headers=records)
+                if not withhold(path, info, periods):
+                    send_header(name, tarfile.SYMTYPE, linkname=read_link(path, source), pax_headers=records)
             elif stat.S_ISREG(info.st_mode):
                 with open(path, "rb", buffering=0) as file:
-                    send_file(file, name, records)
+                    if not withhold(path, os.fstat(file.fileno()), periods):
+                        send_file(file, name, records)
             else:
                 send_message("failed" if name == "." else "warning", f"{path} is not a regular file, and was skipped")
         except (FileNotFoundError, PermissionError) as error:

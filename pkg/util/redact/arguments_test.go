@@ -21,7 +21,9 @@ func TestMaskArgumentsMasksWholeValues(t *testing.T) {
 		secrets = append(secrets, "k7"+string(character)+"Vq9xT2mLp4Zr8", "Vq9xT2mLp4Zr8"+string(character))
 	}
 
-	for _, template := range []string{"--db-password=§", "--hf_token §", "-api-key §", "++wandb.api_key=§", "--env=HF_TOKEN=§", "-c DB_PW=§"} {
+	for _, template := range []string{
+		"--db-password=§", "--hf_token §", "-api-key §", "++wandb.api_key=§", "--env=HF_TOKEN=§", "-c DB_PW=§",
+	} {
 		fill := func(value string) []string {
 			args := strings.Fields("train " + template + " --lr 1")
 			for i := range args {

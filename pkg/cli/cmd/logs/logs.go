@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
@@ -29,11 +30,12 @@ type logOptions struct {
 	attempt int32
 	// hasAttempt reports whether --attempt is set.
 	hasAttempt func() bool
+	readClaim  claimReader
 }
 
 // NewCommand returns the logs command.
 func NewCommand(o *cmdutil.Options) *cobra.Command {
-	l := &logOptions{Selection: podlogs.Selection{Out: o.Stdout, ErrOut: o.Stderr}}
+	l := &logOptions{Selection: podlogs.Selection{Out: o.Stdout, ErrOut: o.Stderr}, readClaim: readInHelperPod}
 	cmd := o.SetupJobCommand(&cobra.Command{
 		Use:   "logs (NAME | -l SELECTOR)",
 		Short: "Print the logs of a TrainJob's pods",
@@ -42,6 +44,7 @@ the TrainJob's name. Control characters, including colors, are removed.
 
 By default, it includes the training pods of the current attempt, and a step that is failing, such as
 an upload. If a failure has deleted pod 0, it prints the saved end of that pod's log.
+Once the pods of a finished run are gone, it reads their logs from the claim of --workdir, as cp does.
 
 With --follow, the command continues through queueing, restarts and dropped connections, and prints each
 change of state to standard error. It exits when the TrainJob finishes, with code 0 only if it has completed.`,
@@ -118,14 +121,14 @@ func (l *logOptions) run(ctx context.Context, c *cluster.Client, name string) er
 		return err
 	}
 
-	saved := l.findLogsOfDeletedPods(ctx, c, f.Job, f.Followed)
-	if err := l.printSavedLogs(saved); err != nil {
+	found, err := l.printDeletedPods(ctx, c, f.Job, f.Followed)
+	if err != nil {
 		return err
 	}
-	if len(saved) > 0 || len(f.Followed) == 0 {
+	if found.needsCopyCommand {
 		l.printCopyCommand(c, f.Job)
 	}
-	if len(saved)+len(f.Followed) == 0 {
+	if !found.printed && len(f.Followed) == 0 {
 		fmt.Fprintln(l.ErrOut, "Warning:", l.newNoLogsError(c, f.Job, nil))
 	}
 
@@ -144,8 +147,8 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster.Client, name stri
 	started := l.Containers(objects.TrainJob, pods)
 
 	// The pod that has failed usually remains, so that its error comes last.
-	saved := l.findLogsOfDeletedPods(ctx, c, objects.TrainJob, started)
-	if err := l.printSavedLogs(saved); err != nil {
+	found, err := l.printDeletedPods(ctx, c, objects.TrainJob, started)
+	if err != nil {
 		return err
 	}
 
@@ -154,10 +157,10 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster.Client, name stri
 		return err
 	}
 
-	if len(saved) > 0 || len(started) == 0 {
+	if found.needsCopyCommand {
 		l.printCopyCommand(c, objects.TrainJob)
 	}
-	if len(saved)+len(started) == 0 {
+	if !found.printed && len(started) == 0 {
 		return l.newNoLogsError(c, objects.TrainJob, pods)
 	}
 	if !complete {
@@ -165,6 +168,31 @@ func (l *logOptions) printOnce(ctx context.Context, c *cluster.Client, name stri
 	}
 
 	return nil
+}
+
+// deletedLogs describes what printDeletedPods has found.
+type deletedLogs struct {
+	printed bool
+	// needsCopyCommand is true if the working directory can have more than the user gets to see.
+	needsCopyCommand bool
+}
+
+// printDeletedPods prints the logs of the selected pods that are not among the live containers: from
+// the claim, or else their saved ends.
+func (l *logOptions) printDeletedPods(
+	ctx context.Context, c *cluster.Client, job *trainer.TrainJob, live []podlogs.Container,
+) (deletedLogs, error) {
+	fromClaim, err := l.printFromClaim(ctx, c, job, trainingIndexes(live))
+	if err != nil {
+		return deletedLogs{}, err
+	}
+
+	saved := l.findLogsOfDeletedPods(ctx, c, job, live)
+	if fromClaim {
+		return deletedLogs{printed: true}, l.printSavedLogs(slices.DeleteFunc(saved, func(log deletedPodLog) bool { return log.isTraining }))
+	}
+
+	return deletedLogs{printed: len(saved) > 0, needsCopyCommand: len(saved) > 0 || len(live) == 0}, l.printSavedLogs(saved)
 }
 
 // newNoLogsError returns an error that describes why no logs are available.
