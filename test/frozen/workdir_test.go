@@ -161,6 +161,18 @@ func TestFrozenWorkdirNewCode(t *testing.T) {
 	})
 }
 
+func TestFrozenWorkdirRunsAndLogs(t *testing.T) {
+	t.Parallel()
+
+	ForEachRecording(t, func(t *testing.T, r Recording) {
+		c := newContainer(t, r)
+		c.run(t, transfer.RunsCommand(c.dir, map[string]string{}), `"names": ["restarted"]`)
+
+		query := transfer.LogQuery{Name: c.settings.Name, ID: c.settings.ID, MinAttempt: 1, MaxAttempt: 3, Index: -1, Tail: 1}
+		c.run(t, transfer.LogsCommand(c.dir, query), "}\nstep 200\n{}\n")
+	})
+}
+
 func TestFrozenWorkdirExecAndCopy(t *testing.T) {
 	t.Parallel()
 
