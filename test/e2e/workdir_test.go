@@ -296,19 +296,18 @@ func testWorkdirNoRetry(t *testing.T) {
 	p.run("--workdir=results:job", "--retries=3", "--nodes=1", "--", "hf.py", "resume").WaitFor("starting at step " + step + "\n")
 }
 
-// testWorkdirDocumented runs the commands for a plain script, Lightning and accelerate.
+// testWorkdirDocumented runs the guide's command with a plain script, Lightning and accelerate.
 func testWorkdirDocumented(t *testing.T) {
 	p, _ := newWorkdirProject(t)
-	commands := harness.Commands(t, "tasks/run.md", "kubectl trainjob run --nodes 2 --processes 2 --workdir results")
-	var count int
-	for line := range strings.Lines(commands) {
-		count++
-		p.job = fmt.Sprint("job-", count)
+	documented := harness.Commands(t, "tasks/run.md", "kubectl trainjob run --nodes 2 --processes 2 --workdir results")
+	flags, _, _ := strings.Cut(documented, " -- ")
+	for i, line := range []string{
+		documented,
+		flags + " -- train_lightning.py --num-nodes 2 --devices 2",
+		flags + " --env ACCELERATE_USE_CPU=true -- train_accelerate.py",
+	} {
+		p.job = fmt.Sprint("job-", i)
 		p.run(strings.Fields(line)[3:]...).ExpectExit(0, "Processes: 4 (2 per pod)", "4 processes")
 		t.Log(p.user.Start(t, "cp", p.job+":out", t.TempDir()).ExpectExit(0).Output())
-	}
-
-	if count != 3 {
-		t.Errorf("got %d documented commands, want 3", count)
 	}
 }
