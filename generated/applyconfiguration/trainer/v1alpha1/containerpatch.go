@@ -22,7 +22,7 @@ type ContainerPatchApplyConfiguration struct {
 	// volumeMounts is merged into the container's mounts by mountPath.
 	VolumeMounts []v1.VolumeMountApplyConfiguration `json:"volumeMounts,omitempty"`
 	// resources is merged into the container's resources, by resource name and claim name. In the training
-	// container, spec.trainer takes precedence. This field cannot be set on a TrainJob managed by Kueue.
+	// container, spec.trainer takes precedence. Kueue counts these resources since 0.21.
 	Resources *v1.ResourceRequirementsApplyConfiguration `json:"resources,omitempty"`
 	// securityContext is merged into the container's security context.
 	SecurityContext *corev1.SecurityContext `json:"securityContext,omitempty"`

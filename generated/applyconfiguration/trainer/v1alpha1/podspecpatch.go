@@ -39,7 +39,7 @@ type PodSpecPatchApplyConfiguration struct {
 	// schedulerName overrides the pod's scheduler name.
 	SchedulerName *string `json:"schedulerName,omitempty"`
 	// resourceClaims lists claims to add to the pod, which containers can reference in resources.claims. If the runtime
-	// defines a claim with the same name, it is replaced. This field cannot be set on a TrainJob managed by Kueue.
+	// defines a claim with the same name, it is replaced. Kueue counts these claims since 0.21.
 	ResourceClaims []corev1.PodResourceClaim `json:"resourceClaims,omitempty"`
 	// terminationGracePeriodSeconds replaces the pod's termination grace period.
 	TerminationGracePeriodSeconds *int64 `json:"terminationGracePeriodSeconds,omitempty"`

@@ -32,7 +32,7 @@ type TrainerApplyConfiguration struct {
 	// runtime's value. With MPI, it counts the workers instead, plus the launcher if runLauncherAsNode is true.
 	NumNodes *int32 `json:"numNodes,omitempty"`
 	// resourcesPerNode is merged into the container's resources by resource name. Quantities can be strings or
-	// numbers, and must not be negative.
+	// numbers, and must not be negative. It does not apply to an MPI launcher that leaves training to its workers.
 	ResourcesPerNode *v1.ResourceRequirementsApplyConfiguration `json:"resourcesPerNode,omitempty"`
 	// resourceClaimsPerNode requests devices for each training pod through dynamic resource allocation
 	// (KEP-2782). Each claim is added to the pod and to the container, and replaces any existing claim with the
