@@ -292,7 +292,13 @@ func findSecret(name, text string, isQuotedFlag bool) (start, end int) {
 		return 0, 0
 	}
 
-	return start, start + len(strings.TrimRight(value, `,)}]\`))
+	// A token in the value may be masked already, as in user:(masked). That parenthesis is part of the value.
+	length := len(strings.TrimRight(value, `,)}]\`))
+	if i := strings.LastIndex(value, MaskedValue); i >= 0 {
+		length = max(length, i+len(MaskedValue))
+	}
+
+	return start, start + length
 }
 
 // isSecretAssignment reports whether a secret is assigned to name. syntax is a submatch index of
