@@ -22,13 +22,17 @@ func generateDirName(job *trainer.TrainJob) string { return job.Name + "-" + ran
 
 // renewWrapper makes the copy of a TrainJob unpack its code again, in a new directory unless the
 // user has named one. It returns that directory, or nil if the TrainJob has none.
-func renewWrapper(job *trainer.TrainJob) *launch.Workdir {
+// runtimeImage is the current image of the runtime, or "" if it is unknown.
+func renewWrapper(job *trainer.TrainJob, runtimeImage string) *launch.Workdir {
 	settings, found := launch.GetSettings(job)
 	if !found {
 		return nil
 	}
 
 	settings.Name = job.Name
+	if job.Spec.Trainer.Image == nil {
+		settings.Image = runtimeImage
+	}
 	if settings.Workdir != nil && !settings.Workdir.Named {
 		settings.Workdir.Dir = generateDirName(job)
 	}
