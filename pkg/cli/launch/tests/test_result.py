@@ -63,6 +63,17 @@ class ResultTest(PodTest):
             self.run_pod("a", WRITE, env=env)
             self.assertEqual((self.message.read_text(), list(self.root.dir.rglob("run-*"))), ("", []))
 
+    def test_other_pod_is_unfinished_until_it_succeeds(self):
+        marker = "trainjob-logs/a/run-a.json.pod-1-unfinished"
+        peer = {"JOB_COMPLETION_INDEX": "1"}
+        crash = 'trainjob-hook/v1 {"kind": "Exception", "time": 1, "required": true}\nValueError: x'
+        for command, code in ("exit 1", 1), (f"printf %s '{crash}' > {self.message}", 0):
+            self.run_pod("a", f"until [ -e {marker} ]; do sleep 0.05; done; {command}", code=code, env=peer)
+            self.assertTrue((self.root.dir / marker).exists())
+
+        self.run_pod("a", env={**peer, "TRAINJOB_ATTEMPT": "2"})
+        self.assertFalse((self.root.dir / marker).exists())
+
     def test_failure_leaves_the_message_to_the_log(self):
         output = self.run_pod("a", f"{WRITE}; echo last line >&2; exit 1", code=1)
         self.assertTrue(output.endswith("last line\n"))

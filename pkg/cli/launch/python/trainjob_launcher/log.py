@@ -26,8 +26,11 @@ FLUSH_SECONDS = 5
 
 def file_name():
     """Each pod and attempt has its own file, because attempts can overlap and NFS cannot append atomically."""
-    index = "-".join(filter(None, [os.environ.get("TRAINJOB_REPLICA_INDEX"), os.environ.get("JOB_COMPLETION_INDEX", "0")]))
-    return f"pod-{index}-attempt-{attempt():03}.log"
+    return f"{pod_name()}-attempt-{attempt():03}.log"
+
+
+def pod_name():
+    return "-".join(filter(None, ["pod", os.environ.get("TRAINJOB_REPLICA_INDEX"), os.environ.get("JOB_COMPLETION_INDEX", "0")]))
 
 
 def attempt():

@@ -28,7 +28,7 @@ class Record:
     """The record of the current TrainJob. Its methods block while the volume stalls."""
 
     def __init__(self, directory: pathlib.Path, settings: dict[str, Any], metrics_file: str) -> None:
-        self.path = directory / log.DIRECTORY / settings["name"] / f"run-{settings['id']}.json"
+        self.path = get_path(directory, settings)
         self.description: dict[str, Any] = {
             "version": VERSION,
             **{key: settings[key] for key in ("name", "id", "command", "commit", "modified", "image") if key in settings},
@@ -80,6 +80,10 @@ class Record:
         except OSError:
             temporary.unlink(missing_ok=True)
             raise
+
+
+def get_path(directory: pathlib.Path, settings: dict[str, Any]) -> pathlib.Path:
+    return directory / log.DIRECTORY / str(settings["name"]) / f"run-{settings['id']}.json"
 
 
 def now() -> str:

@@ -49,9 +49,7 @@ class Result:
 
     def finish(self, code: int) -> list[str]:
         """Returns the warnings for the log. A failed command has none, because its last line explains the failure."""
-        earlier = b""
-        with contextlib.suppress(OSError), open(message_path(self.settings), "rb") as file:
-            earlier = file.read(MAX_MESSAGE_BYTES)
+        earlier = read_message(self.settings)
         crash = find_hidden_crash(earlier) if code == 0 else ""
         succeeded = code == 0 and not crash
 
@@ -97,6 +95,40 @@ class Result:
         except OSError as error:
             warnings.append(f"cannot report the metrics of {self.file}: {error}")
         return warnings
+
+
+class PeerResult:
+    """Keeps a file beside the record until this pod has succeeded, because it can fail the TrainJob after pod 0 has ended."""
+
+    def __init__(self, directory: pathlib.Path, settings: dict[str, Any]) -> None:
+        self.settings = settings
+        self.path = pathlib.Path(f"{record.get_path(directory, settings)}.{log.pod_name()}-unfinished")
+        self.creation = threading.Thread(target=self.create, daemon=True)
+
+    def start(self) -> None:
+        self.creation.start()
+
+    def create(self) -> None:
+        with contextlib.suppress(OSError):
+            self.path.parent.mkdir(parents=True, exist_ok=True)
+            self.path.touch()
+
+    def finish(self, code: int) -> list[str]:
+        """Returns the warnings for the log."""
+        if code != 0 or find_hidden_crash(read_message(self.settings)):
+            return []
+        problem = call(self.remove, log.FLUSH_SECONDS)
+        return [f"cannot remove {self.path}: {problem}"] if problem else []
+
+    def remove(self) -> None:
+        self.creation.join()
+        self.path.unlink(missing_ok=True)
+
+
+def read_message(settings: dict[str, Any]) -> bytes:
+    with contextlib.suppress(OSError), open(message_path(settings), "rb") as file:
+        return file.read(MAX_MESSAGE_BYTES)
+    return b""
 
 
 def call(function: Callable[[], None], seconds: float) -> str:
