@@ -39,6 +39,7 @@ func TestMaskArgumentsMasksWholeValues(t *testing.T) {
 }
 
 func TestMaskArgumentsMasksScriptsAsText(t *testing.T) {
+	expectMaskedArguments(t, []string{"sh", "-c", `train --password k7\&Vq\ 9x; ls`}, []string{"sh", "-c", "train --password (masked); ls"})
 	expectMaskedArguments(t, []string{"bash", "-ec", "HF_TOKEN=abc train && ls"}, []string{"bash", "-ec", "HF_TOKEN=(masked) train && ls"})
 	expectMaskedArguments(t, []string{"--config", `{"token": "a b", "lr": 1}`}, []string{"--config", `{"token": "(masked)", "lr": 1}`})
 }

@@ -283,7 +283,7 @@ func findSecret(name, text string, isQuotedFlag bool) (start, end int) {
 
 	value := text[start:]
 	rest := ""
-	if i := strings.IndexAny(value, delimiters); i >= 0 {
+	if i := indexDelimiter(value, delimiters); i >= 0 {
 		rest = value[i:]
 		value = value[:i]
 	}
@@ -299,6 +299,18 @@ func findSecret(name, text string, isQuotedFlag bool) (start, end int) {
 	}
 
 	return start, start + length
+}
+
+// indexDelimiter is like strings.IndexAny, but skips what a backslash hides from a shell, as in a\&b.
+func indexDelimiter(text, delimiters string) int {
+	for i := range len(text) {
+		isEscaped := i > 0 && text[i-1] == '\\' && strings.IndexByte(" ;&|", text[i]) >= 0
+		if !isEscaped && strings.IndexByte(delimiters, text[i]) >= 0 {
+			return i
+		}
+	}
+
+	return -1
 }
 
 // isSecretAssignment reports whether a secret is assigned to name. syntax is a submatch index of
