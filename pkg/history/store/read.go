@@ -81,6 +81,8 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 		return nil, history.ErrNotFound // The record was purged between the two queries.
 	}
 
+	record.MaskArguments()
+
 	record.Gaps, err = readGaps(ctx, s.reader, &summary)
 	return record, wrapReadError(err)
 }

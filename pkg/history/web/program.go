@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/inspect"
-	"github.com/trainjob/controller/pkg/runtimesnapshot"
-	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // program describes what a TrainJob runs. A field is empty if the record does not have it.
@@ -32,7 +29,7 @@ func getProgram(record *history.Record) program {
 		return program{} // The spec may have overridden the runtime.
 	}
 
-	container := runtimeContainer(record.Snapshot)
+	container := record.RuntimeContainer()
 	overrides := ptr.Deref(record.TrainJob.Spec.Trainer, trainer.Trainer{})
 	if overrides.Command != nil {
 		container.Command = overrides.Command
@@ -46,21 +43,4 @@ func getProgram(record *history.Record) program {
 		// With "kubectl trainjob run", the container runs a launcher, and an annotation has the user's command.
 		Command: cmp.Or(inspect.GetSource(record.TrainJob).Command, launch.Quote(slices.Concat(container.Command, container.Args))),
 	}
-}
-
-// runtimeContainer returns the training container in a runtime snapshot. The container is empty if
-// the snapshot is missing, or is of an external runtime.
-func runtimeContainer(snapshot string) corev1.Container {
-	runtime, err := runtimesnapshot.Decode(&corev1.ConfigMap{Data: map[string]string{runtimesnapshot.DataKey: snapshot}})
-	if err != nil {
-		return corev1.Container{}
-	}
-
-	spec := &runtime.Spec.Template.Spec
-	rjob := trainjob.TrainerJob(spec)
-	if rjob == nil {
-		return corev1.Container{}
-	}
-
-	return ptr.Deref(trainjob.FindNodeContainer(spec, rjob.Name), corev1.Container{})
 }
