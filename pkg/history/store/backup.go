@@ -101,7 +101,7 @@ func convertToSQLite(ctx context.Context, postgres *sql.DB) (*sql.DB, error) {
 		err = fmt.Errorf("it has schema version %d instead of %d: use the same version as the history server", stored, supported)
 	}
 	if err == nil {
-		err = target.copyTables(ctx, source, db, dataTablesSQL)
+		_, err = target.copyFrom(ctx, source, func(string) error { return nil })
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("failed to copy the database: %w", err), db.Close())

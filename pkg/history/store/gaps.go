@@ -11,12 +11,13 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
+const upsertWatchedSQL = `INSERT INTO watched (since, until) VALUES ($1, $2)
+ON CONFLICT (since) DO UPDATE SET until = excluded.until WHERE excluded.until > watched.until`
+
 // RecordWatched records that a server has stored all changes between two times. A later call with
 // the same start extends that period. The periods of several replicas can overlap.
 func (s *Store) RecordWatched(ctx context.Context, since, until time.Time) error {
-	_, err := s.writer.ExecContext(ctx, `INSERT INTO watched (since, until) VALUES ($1, $2)
-	  ON CONFLICT (since) DO UPDATE SET until = excluded.until WHERE excluded.until > watched.until`, timeToMicros(since), timeToMicros(until))
-	if err != nil {
+	if _, err := s.writer.ExecContext(ctx, upsertWatchedSQL, timeToMicros(since), timeToMicros(until)); err != nil {
 		return fmt.Errorf("failed to record the watched period: %w", err)
 	}
 	return nil

@@ -8,8 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -53,11 +51,11 @@ func Restore(ctx context.Context, database, tempDir string, backup io.Reader, ad
 	}
 	defer func() { err = errors.Join(err, target.Close()) }()
 
-	// The rows of the other tables do not refer to records, whose IDs change.
-	err = target.copyTables(ctx, source.reader, source.reader, dataTablesSQL+" AND name NOT IN ('jobs', 'parts')")
-	if err == nil {
-		restored, err = target.copyRecords(ctx, source)
-	}
+	restored, err = target.copyFrom(ctx, source.reader, func(lastID string) error {
+		// The default volume cannot hold a full database twice, so the copy shrinks as the database grows.
+		_, err := source.writer.ExecContext(ctx, "DELETE FROM parts WHERE job <= $1; PRAGMA incremental_vacuum", lastID)
+		return err
+	})
 	if err != nil {
 		return restored, fmt.Errorf("failed after %d records, so repeat the restore: %w", restored, err)
 	}
@@ -143,76 +141,4 @@ func (s *Store) lastNamespaceUID(ctx context.Context, name string) (uid string, 
 			"Correct the name, or omit it", name)
 	}
 	return uid, wrapReadError(err)
-}
-
-// copyRecords moves all records of source in short transactions, and returns how many it has committed.
-func (s *Store) copyRecords(ctx context.Context, source *Store) (copied int, err error) {
-	// Copying the columns that the schema has keeps a restore complete after a migration adds one.
-	columns, err := scanStrings(source.reader.QueryContext(ctx, "SELECT name FROM pragma_table_info('jobs') WHERE name <> 'id'"))
-	if err != nil {
-		return 0, wrapReadError(err)
-	}
-	ids, err := scanStrings(source.reader.QueryContext(ctx, "SELECT id FROM jobs ORDER BY id"))
-	if err != nil {
-		return 0, wrapReadError(err)
-	}
-
-	for batch := range slices.Chunk(ids, batchSize) {
-		err := s.withRowWriter(ctx, upsertColumnsSQL(columns), upsertNewerObjectSQL, func(w *rowWriter) error {
-			for _, id := range batch {
-				if err := w.copyRecord(ctx, source, id, columns); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return copied, err
-		}
-		copied += len(batch)
-
-		// The default volume cannot hold a full database twice, so the copy shrinks as the database grows.
-		_, err = source.writer.ExecContext(ctx, "DELETE FROM parts WHERE job <= $1; PRAGMA incremental_vacuum", batch[len(batch)-1])
-		if err != nil {
-			return copied, fmt.Errorf("failed to shrink the temporary copy: %w", err)
-		}
-	}
-
-	return copied, nil
-}
-
-// upsertColumnsSQL returns the statement that inserts a row of jobs, or replaces an older version of it.
-func upsertColumnsSQL(columns []string) string {
-	var updates []string
-	for _, column := range columns {
-		updates = append(updates, column+" = excluded."+column)
-	}
-	return insertSQL("jobs", columns) + " ON CONFLICT (uid) DO UPDATE SET " + strings.Join(updates, ", ") +
-		" WHERE excluded.version > jobs.version"
-}
-
-// copyRecord copies the record with the given ID in source. A server that started with an empty
-// database has already recorded the TrainJobs that still exist, and their earlier objects are added.
-func (w *rowWriter) copyRecord(ctx context.Context, source *Store, id string, columns []string) error {
-	row := source.reader.QueryRowContext(ctx, "SELECT "+strings.Join(columns, ", ")+" FROM jobs WHERE id = $1", id)
-	values, err := scanValues(row.Scan, len(columns))
-	if err != nil {
-		return wrapReadError(err)
-	}
-	if _, err := w.jobStmt.ExecContext(ctx, values...); err != nil {
-		return err
-	}
-
-	rows, err := source.reader.QueryContext(ctx, "SELECT kind, name, version, time, data FROM parts WHERE job = $1", id)
-	if err != nil {
-		return wrapReadError(err)
-	}
-
-	var objects []objectRow
-	var p objectRow
-	if err := forEachRow(rows, []any{&p.kind, &p.name, &p.version, &p.time, &p.data}, func() { objects = append(objects, p) }); err != nil {
-		return wrapReadError(err)
-	}
-
-	return w.writeObjects(ctx, types.UID(fmt.Sprint(values[slices.Index(columns, "uid")])), objects)
 }

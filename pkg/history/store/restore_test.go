@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
@@ -224,4 +226,49 @@ func TestRestoreKeepsTheEndOfAVanishedPod(t *testing.T) {
 			t.Errorf("got pod %+v, want it to remain ended", pod.ObjectMeta)
 		}
 	})
+}
+
+func TestRestoreMergesPurgesAndWatchedPeriods(t *testing.T) {
+	from := filepath.Join(t.TempDir(), "history.db")
+	source := openStore(t, from)
+	mustWrite(t, source, newChange("purged", 1, withDeletion(history.DeletionReasonTTLExpired, 10)))
+	mustPurge(t, source, Retention{Age: time.Second})
+	must(t, source.RecordWatched(t.Context(), builders.Epoch, builders.Time(200)))
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		// The server has seen the namespace, and an earlier backup has been restored.
+		s := openStore(t, database)
+		must(t, s.SetNamespace(t.Context(), builders.Namespace, "uid"))
+		must(t, s.RecordWatched(t.Context(), builders.Epoch, builders.Time(100)))
+		_, err := restore(t, database, mustBackUp(t, from), nil)
+		must(t, err)
+
+		mustWrite(t, s, placeholder("purged", 5))
+		if names := listNames(t, s); len(names) > 0 {
+			t.Errorf("got %v, want the purged record not to return", names)
+		}
+		if until, err := s.WatchedUntil(t.Context()); err != nil || !until.Equal(builders.Time(200)) {
+			t.Errorf("WatchedUntil() = %v, %v; want second 200", until, err)
+		}
+	})
+}
+
+// A table or column that a migration adds must be added to copyFrom.
+func TestRestoreCopiesTheWholeSchema(t *testing.T) {
+	s := openStore(t, filepath.Join(t.TempDir(), "history.db"))
+	got, err := scanStrings(s.reader.QueryContext(t.Context(), `SELECT t.name || '.' || c.name FROM sqlite_schema t, pragma_table_info(t.name) c
+	  WHERE t.type = 'table' AND t.name NOT IN ('migrations', 'sqlite_sequence')`))
+	must(t, err)
+
+	missed := sets.New(got...).Delete("jobs.id", "jobs.size", "parts.job", "unsettled.uid") // The target derives these.
+	for table, columns := range map[string]string{
+		"jobs": jobColumns, "parts": "kind, name, version, time, data", "watched": "since, until", "namespaces": "name, uid, purged_until",
+	} {
+		for column := range strings.SplitSeq(columns, ",") {
+			missed.Delete(table + "." + strings.TrimSpace(column))
+		}
+	}
+	if len(missed) > 0 {
+		t.Errorf("a restore and a backup of PostgreSQL omit %v", sets.List(missed))
+	}
 }

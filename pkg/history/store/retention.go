@@ -143,6 +143,10 @@ func (s *Store) queryUsage(ctx context.Context) ([]namespaceUsage, error) {
 	return all, wrapReadError(err)
 }
 
+// keepLatestPurgeSQL ends a statement that inserts into namespaces.
+const keepLatestPurgeSQL = `
+ON CONFLICT (name) DO UPDATE SET purged_until = excluded.purged_until WHERE excluded.purged_until > namespaces.purged_until`
+
 // purgeRecords deletes the records selected by query, which must return their IDs. If a TrainJob
 // still exists, its record only loses the given kinds of objects. limit is the name of the exceeded
 // limit, which is reported in metrics.
@@ -159,8 +163,7 @@ func (s *Store) purgeRecords(ctx context.Context, limit, kinds, query string, ar
 			// Note what is removed, for wasPurged and for history.Record.Pruned.
 			_, err = tx.ExecContext(ctx, fmt.Sprintf(`
 			  INSERT INTO namespaces (name, purged_until)
-			    SELECT namespace, MAX(deleted) FROM jobs WHERE id %[1]s GROUP BY namespace ORDER BY namespace
-			    ON CONFLICT (name) DO UPDATE SET purged_until = excluded.purged_until WHERE excluded.purged_until > namespaces.purged_until;
+			    SELECT namespace, MAX(deleted) FROM jobs WHERE id %[1]s GROUP BY namespace ORDER BY namespace `+keepLatestPurgeSQL+`;
 			  INSERT INTO parts (job, kind, name, version, time, data) SELECT job, %[3]d, CAST(kind AS TEXT), 0, 0, '{}'
 			    FROM parts WHERE job %[1]s AND kind IN (%[2]s) GROUP BY job, kind ON CONFLICT DO NOTHING`, in, kinds, kindPruned))
 			if err != nil {

@@ -61,6 +61,7 @@ func (s *Store) inTx(ctx context.Context, fn func(*sql.Tx) error) error {
 // querier is a database or a transaction.
 type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
 // forEachRow scans each row of a result set into dest, and calls visit. It closes the result set.

@@ -102,12 +102,13 @@ func (s *Store) withRowWriter(ctx context.Context, jobSQL, objectSQL string, fn 
 	})
 }
 
+const jobColumns = "version, " + summaryColumns
+
+const insertJobSQL = "INSERT INTO jobs (" + jobColumns + `)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25, $26)`
+
 // upsertJobSQL updates the row even if the version is unchanged, to clear a deletion recorded by MarkMissing.
-const upsertJobSQL = `
-INSERT INTO jobs (uid, namespace_uid, version, namespace, name, runtime, state, reason, nodes, restarts, progress,
-  created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until, message, labels, submitter, command,
-  uncertain, initializing)
-VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25, $26)
+const upsertJobSQL = insertJobSQL + `
 ON CONFLICT (uid) DO UPDATE SET version = excluded.version, state = excluded.state, reason = excluded.reason, nodes = excluded.nodes,
   restarts = excluded.restarts, progress = excluded.progress, started = excluded.started, finished = excluded.finished,
   message = excluded.message, labels = excluded.labels, submitter = excluded.submitter, command = excluded.command,
@@ -163,7 +164,7 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 		}
 	}
 
-	if err := w.writeSummary(ctx, r); err != nil {
+	if err := w.writeSummary(ctx, r.UID, parseResourceVersion(r.TrainJob), &r.Summary); err != nil {
 		return err
 	}
 	if err := w.writeObjects(ctx, r.UID, r.objectRows); err != nil {
@@ -246,14 +247,13 @@ func (w *rowWriter) mergeProgress(ctx context.Context, id int64, p *objectRow) e
 	return err
 }
 
-func (w *rowWriter) writeSummary(ctx context.Context, r *encodedChange) error {
-	s := &r.Summary
+func (w *rowWriter) writeSummary(ctx context.Context, uid types.UID, version int64, s *history.Summary) error {
 	deleted := timeToMicros(s.Deleted)
 	if deleted != 0 { // the deletion time comes from the local clock, which may be skewed
 		deleted = max(deleted, timeToMicros(s.Created), timeToMicros(s.Finished))
 	}
 
-	_, err := w.jobStmt.ExecContext(ctx, string(r.UID), string(s.NamespaceUID), parseResourceVersion(r.TrainJob), s.Namespace, s.Name,
+	_, err := w.jobStmt.ExecContext(ctx, version, string(uid), string(s.NamespaceUID), s.Namespace, s.Name,
 		sanitize(s.Runtime), sanitize(string(s.State)), sanitize(s.Reason),
 		s.Nodes, s.Restarts, s.Progress, timeToMicros(s.Created), timeToMicros(s.Started), timeToMicros(s.Finished),
 		deleted, string(s.DeletionReason),
