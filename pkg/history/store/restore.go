@@ -9,7 +9,11 @@ import (
 	"os"
 	"path/filepath"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
 // Restore adds the records of a backup to an existing database, and returns their number. The backup can be
@@ -50,6 +54,12 @@ func Restore(ctx context.Context, database, tempDir string, backup io.Reader, ad
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, target.Close()) }()
+
+	// The restarted server would assume that it had seen the backup's active TrainJobs and pods for as
+	// long as it has watched. The marks do not replace what it has recorded of those that still exist.
+	if err := source.markAllVanished(ctx, target); err != nil {
+		return 0, fmt.Errorf("failed to prepare the backup: %w", err)
+	}
 
 	restored, err = target.copyFrom(ctx, source.reader, func(lastID string) error {
 		// The default volume cannot hold a full database twice, so the copy shrinks as the database grows.
@@ -141,4 +151,28 @@ func (s *Store) lastNamespaceUID(ctx context.Context, name string) (uid string, 
 			"Correct the name, or omit it", name)
 	}
 	return uid, wrapReadError(err)
+}
+
+// markAllVanished ends the active TrainJobs and pods of a backup, if a server has watched the cluster
+// for target since then.
+func (s *Store) markAllVanished(ctx context.Context, target *Store) error {
+	start, backupErr := s.WatchedUntil(ctx)
+	end, err := target.WatchedUntil(ctx)
+	if err := errors.Join(backupErr, err); err != nil || !end.After(start) {
+		return err
+	}
+
+	var changes []history.Change
+	err = s.ForEachPod(ctx, func(job types.UID, pod *corev1.Pod) {
+		if history.MayBeRunning(pod) {
+			vanished := timeline.MarkVanished(pod, timeline.Gap{Start: start, End: end})
+			changes = append(changes, history.Change{UID: job, Pods: []corev1.Pod{*vanished}})
+		}
+	})
+	if err := errors.Join(err, s.Write(ctx, changes)); err != nil {
+		return err
+	}
+
+	_, err = s.MarkMissing(ctx, nil, end)
+	return err
 }

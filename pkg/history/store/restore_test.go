@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/test/util/builders"
@@ -271,4 +273,40 @@ func TestRestoreCopiesTheWholeSchema(t *testing.T) {
 	if len(missed) > 0 {
 		t.Errorf("a restore and a backup of PostgreSQL omit %v", sets.List(missed))
 	}
+}
+
+func TestRestoreInventsNoTimeAfterTheBackup(t *testing.T) {
+	running := func(name string) history.Change {
+		job := builders.TrainJob(name, builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Epoch))
+		job.Status.Resources.GPUsPerNode = 1
+		job.Status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: timeAt(0)}
+		pod := builders.Pod(builders.JobSet(job), "pod")
+		pod.Labels[batchv1.JobCompletionIndexAnnotation] = "0"
+		pod.Status.Conditions[0].LastTransitionTime = timeAt(0)
+		return history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), Pods: []corev1.Pod{*pod}}
+	}
+	from := filepath.Join(t.TempDir(), "history.db")
+	source := openStore(t, from)
+	mustWrite(t, source, running("gone"), running("exists"))
+	must(t, source.RecordWatched(t.Context(), builders.Epoch, builders.Time(3600)))
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		// A server has started with an empty database a day later, and restarts after the restore.
+		s := openStore(t, database)
+		now := builders.Time(25 * 3600)
+		mustWrite(t, s, running("exists"))
+		must(t, s.RecordWatched(t.Context(), now.Add(-time.Minute), now))
+		_, err := restore(t, database, mustBackUp(t, from), nil)
+		must(t, err)
+		_, err = s.MarkMissing(t.Context(), sets.New[types.UID]("exists-uid"), now)
+		must(t, err)
+
+		for uid, hours := range map[types.UID]int64{"gone-uid": 1, "exists-uid": 25} {
+			r := mustGetRecord(t, s, uid)
+			r.AdvanceTo(now)
+			if r.RunSeconds != hours*3600 || r.GPUHours != float64(hours) {
+				t.Errorf("%s has run for %d seconds and %v GPU-hours, want %d hours", uid, r.RunSeconds, r.GPUHours, hours)
+			}
+		}
+	})
 }
