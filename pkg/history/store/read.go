@@ -67,29 +67,21 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 		return nil, err
 	}
 
-	rows, err := s.reader.QueryContext(ctx,
-		"SELECT kind, name, data FROM parts WHERE job = (SELECT id FROM jobs WHERE uid = $1) "+partsOrder, string(summary.UID))
-	if err != nil {
-		return nil, wrapReadError(err)
-	}
-
 	record := &history.Record{Summary: summary}
-	if err := scanParts(rows, record); err != nil {
+	if err := readParts(ctx, s.reader, record, "TRUE"); err != nil {
 		return nil, err
 	}
-	if record.TrainJob == nil {
-		return nil, history.ErrNotFound // The record was purged between the two queries.
-	}
 
-	record.Gaps, err = readGaps(ctx, s.reader, &summary)
-	return record, wrapReadError(err)
+	return record, nil
 }
 
-// partsOrder sorts the objects of each kind chronologically.
-const partsOrder = "ORDER BY kind, time, version, name"
-
-// scanParts decodes the kind, name and data of each row into a record, and closes the rows.
-func scanParts(rows *sql.Rows, record *history.Record) error {
+// readParts adds the gaps and the objects that match an SQL condition to a record that has its summary.
+func readParts(ctx context.Context, db querier, record *history.Record, condition string) error {
+	rows, err := db.QueryContext(ctx, "SELECT kind, name, data FROM parts WHERE job = (SELECT id FROM jobs WHERE uid = $1) AND "+
+		condition+" ORDER BY kind, time, version, name", string(record.UID))
+	if err != nil {
+		return wrapReadError(err)
+	}
 	defer rows.Close()
 
 	for rows.Next() {
@@ -101,8 +93,15 @@ func scanParts(rows *sql.Rows, record *history.Record) error {
 			return fmt.Errorf("failed to decode %q for TrainJob %s: %w", p.name, record.UID, err)
 		}
 	}
+	if err := rows.Err(); err != nil {
+		return wrapReadError(err)
+	}
+	if record.TrainJob == nil {
+		return history.ErrNotFound // The record was purged after its summary was read.
+	}
 
-	return wrapReadError(rows.Err())
+	record.Gaps, err = readGaps(ctx, db, &record.Summary)
+	return wrapReadError(err)
 }
 
 // Namespaces returns the sorted namespaces of all stored TrainJobs.

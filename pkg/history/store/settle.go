@@ -94,18 +94,8 @@ func settle(ctx context.Context, tx *sql.Tx, uid string, edit func(*history.Summ
 		edit(&r.Summary)
 	}
 
-	if r.Gaps, err = readGaps(ctx, tx, &r.Summary); err != nil {
-		return err
-	}
-
-	rows, err := tx.QueryContext(ctx, "SELECT kind, name, data FROM parts WHERE job = $1 AND kind IN ($2, $3, $4) "+partsOrder,
-		id, kindTrainJob, kindEvent, kindTransition)
-	if err != nil {
-		return err
-	}
-
 	// One damaged record must not block the writes of all others. Record reports the error.
-	if scanParts(rows, r) == nil && r.TrainJob != nil {
+	if readParts(ctx, tx, r, fmt.Sprintf("kind IN (%d, %d, %d)", kindTrainJob, kindEvent, kindTransition)) == nil {
 		r.Settle()
 	}
 
