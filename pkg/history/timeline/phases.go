@@ -37,7 +37,7 @@ func jobRow(o *inspect.Objects, recorded []Transition, gaps []Gap, end time.Time
 		switch {
 		case gap >= 0:
 			// The status has only the last change, so any number of others can have preceded it.
-			observedUntil = maxTime(from.Time, gaps[gap].Start)
+			observedUntil = trainjob.LatestTime(from.Time, gaps[gap].Start)
 		case len(counted) > 1:
 			// Transitions are missing, as in a record from before the server recorded its gaps.
 			observedUntil = from.Time
@@ -82,7 +82,7 @@ func phaseBoundaries(job *trainer.TrainJob, recorded []Transition, end time.Time
 		if step.TimeSpent != nil && i < len(steps)-1 {
 			step.Time = cmp.Or(step.TimeSpent.LastUpdateTime.Time, step.Time)
 		}
-		step.Time = minTime(maxTime(step.Time, steps[i-1].Time), end)
+		step.Time = minTime(trainjob.LatestTime(step.Time, steps[i-1].Time), end)
 	}
 
 	return steps
@@ -145,7 +145,7 @@ func (r *Row) addPending(start, end time.Time, next trainer.TrainJobState, pods 
 		if pod.scheduled.Before(start) {
 			placed = placed || !pod.end.Before(end)
 		} else if pod.created.Before(end) {
-			lastScheduled = maxTime(lastScheduled, pod.scheduled)
+			lastScheduled = trainjob.LatestTime(lastScheduled, pod.scheduled)
 		}
 	}
 
@@ -153,7 +153,7 @@ func (r *Row) addPending(start, end time.Time, next trainer.TrainJobState, pods 
 	if lastScheduled.IsZero() && hasNodes {
 		lastScheduled = start
 	}
-	lastScheduled = maxTime(start, minTime(lastScheduled, end))
+	lastScheduled = trainjob.LatestTime(start, minTime(lastScheduled, end))
 	r.add(PhaseScheduling, start, lastScheduled)
 	r.add(PhaseStarting, lastScheduled, end)
 }
@@ -161,7 +161,7 @@ func (r *Row) addPending(start, end time.Time, next trainer.TrainJobState, pods 
 // addUnobserved adds a time that was not observed, except for the parts that status.attempts describes.
 func (r *Row) addUnobserved(start, end time.Time, status *trainer.TrainJobStatus) {
 	addUntil := func(phase Phase, until time.Time) {
-		until = maxTime(start, minTime(until, end))
+		until = trainjob.LatestTime(start, minTime(until, end))
 		r.add(phase, start, until)
 		start = until
 	}

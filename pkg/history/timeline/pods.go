@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
@@ -56,7 +57,7 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 			started = minTime(started, running.StartedAt.Time)
 		} else if terminated := s.State.Terminated; terminated != nil {
 			started = minTime(started, terminated.StartedAt.Time)
-			finished = maxTime(finished, terminated.FinishedAt.Time)
+			finished = trainjob.LatestTime(finished, terminated.FinishedAt.Time)
 		}
 		if previous := s.LastTerminationState.Terminated; previous != nil {
 			started = minTime(started, previous.StartedAt.Time)
@@ -70,7 +71,7 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 
 	for _, s := range pod.Status.InitContainerStatuses {
 		if terminated := s.State.Terminated; terminated != nil && pod.Status.Phase == corev1.PodFailed {
-			finished = maxTime(finished, terminated.FinishedAt.Time)
+			finished = trainjob.LatestTime(finished, terminated.FinishedAt.Time)
 		}
 	}
 
@@ -83,8 +84,8 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 
 	scheduled, _ := podinfo.ConditionTrueSince(pod, corev1.PodScheduled)
 	t := podTimes{created: pod.CreationTimestamp.Time, end: minTime(finished, now)}
-	t.scheduled = maxTime(t.created, minTime(minTime(scheduled.Time, started), t.end))
-	t.started = maxTime(t.scheduled, minTime(started, t.end))
+	t.scheduled = trainjob.LatestTime(t.created, minTime(minTime(scheduled.Time, started), t.end))
+	t.started = trainjob.LatestTime(t.scheduled, minTime(started, t.end))
 
 	return t
 }
@@ -97,7 +98,7 @@ func (t *Timeline) addPod(row *Row, pod *corev1.Pod, attempt *trainer.AttemptRec
 	// A pod's status has only the last two starts of a container. The first was before the TrainJob became Running.
 	if slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return s.RestartCount > 1 }) {
 		running, _ := t.TrainJob.runAfter(times.scheduled)
-		times.started = maxTime(times.scheduled, minTime(times.started, running))
+		times.started = trainjob.LatestTime(times.scheduled, minTime(times.started, running))
 	}
 
 	lastSeen := times.end
@@ -106,9 +107,9 @@ func (t *Timeline) addPod(row *Row, pod *corev1.Pod, attempt *trainer.AttemptRec
 		if lastSeen.IsZero() { // Earlier versions did not record their gaps.
 			_, lastSeen = t.TrainJob.runAfter(times.created)
 		}
-		lastSeen = minTime(maxTime(lastSeen, times.created), times.end)
+		lastSeen = minTime(trainjob.LatestTime(lastSeen, times.created), times.end)
 		if times.started.Before(times.end) {
-			lastSeen = maxTime(lastSeen, times.started)
+			lastSeen = trainjob.LatestTime(lastSeen, times.started)
 		}
 		if attempt != nil {
 			times.end = minTime(times.end, attempt.EndTime.Time)
