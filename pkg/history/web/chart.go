@@ -133,8 +133,8 @@ func newChart(name string, runs []plottedRun, getSamples func(plottedRun) []samp
 	return c
 }
 
-// typicalSize returns the largest magnitude among the first nonzero values of a metric. Unless it is
-// a loss, a metric can grow in a healthy run, so its median counts too.
+// typicalSize returns the largest magnitude among the first nonzero values of a metric. A metric can
+// grow in a healthy run, so its median counts too.
 func typicalSize(name string, samples []sample) float64 {
 	var sizes []float64
 	for _, s := range samples {
@@ -147,12 +147,14 @@ func typicalSize(name string, samples []sample) float64 {
 	}
 
 	size := slices.Max(sizes[:min(3, (len(sizes)+1)/2)])
+	slices.Sort(sizes)
+	median := sizes[len(sizes)/2]
 	if isLoss(name) {
-		return size
+		// A loss can have exploded for most of a run. But a policy or KL loss starts near zero, and grows a little.
+		median = min(median, 1)
 	}
 
-	slices.Sort(sizes)
-	return max(size, sizes[len(sizes)/2])
+	return max(size, median)
 }
 
 // valueRange returns the lowest and highest plottable values. found is false if there are none.

@@ -69,6 +69,7 @@ func TestChartOutliers(t *testing.T) {
 		"a loss has a small spike":      {metric: "loss", runs: []string{"2 1 1 30 1"}, top: "30"},
 		"a loss falls by far":           {metric: "loss", runs: []string{"10 0.01 0.001 0.001 0.001"}, top: "10"},
 		"a loss starts at zero":         {metric: "loss", runs: []string{"0 0 0 0 3 2"}, top: "3"},
+		"a loss grows from near zero":   {metric: "loss", runs: []string{"0 1e-8 2e-7 1e-4 0.02 0.03 0.05 0.04 0.05"}, top: "0.05"},
 		"a counter grows":               {metric: "step", runs: []string{"1 2 3 400 500 600 800 1000"}, top: "1000"},
 		"two runs have different sizes": {metric: "loss", runs: []string{"1 0.5", "1000 500"}, top: "1000"},
 	} {
