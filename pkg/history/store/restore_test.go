@@ -258,8 +258,8 @@ func TestRestoreMergesPurgesAndWatchedPeriods(t *testing.T) {
 // A table or column that a migration adds must be added to copyFrom.
 func TestRestoreCopiesTheWholeSchema(t *testing.T) {
 	s := openStore(t, filepath.Join(t.TempDir(), "history.db"))
-	got, err := scanStrings(s.reader.QueryContext(t.Context(), `SELECT t.name || '.' || c.name FROM sqlite_schema t, pragma_table_info(t.name) c
-	  WHERE t.type = 'table' AND t.name NOT IN ('migrations', 'sqlite_sequence')`))
+	got, err := scanStrings(s.reader.QueryContext(t.Context(), `SELECT t.name || '.' || c.name
+	  FROM sqlite_schema t, pragma_table_info(t.name) c WHERE t.type = 'table' AND t.name NOT IN ('migrations', 'sqlite_sequence')`))
 	must(t, err)
 
 	missed := sets.New(got...).Delete("jobs.id", "jobs.size", "parts.job", "unsettled.uid") // The target derives these.
