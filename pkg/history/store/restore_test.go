@@ -8,12 +8,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/test/util/builders"
@@ -222,6 +226,87 @@ func TestRestoreKeepsTheEndOfAVanishedPod(t *testing.T) {
 		must(t, err)
 		if pod := mustGetRecord(t, s, running.UID).Pods[0]; history.MayBeRunning(&pod) {
 			t.Errorf("got pod %+v, want it to remain ended", pod.ObjectMeta)
+		}
+	})
+}
+
+func TestRestoreMergesPurgesAndWatchedPeriods(t *testing.T) {
+	from := filepath.Join(t.TempDir(), "history.db")
+	source := openStore(t, from)
+	mustWrite(t, source, newChange("purged", 1, withDeletion(history.DeletionReasonTTLExpired, 10)))
+	mustPurge(t, source, Retention{Age: time.Second})
+	must(t, source.RecordWatched(t.Context(), builders.Epoch, builders.Time(200)))
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		// The server has seen the namespace, and an earlier backup has been restored.
+		s := openStore(t, database)
+		must(t, s.SetNamespace(t.Context(), builders.Namespace, "uid"))
+		must(t, s.RecordWatched(t.Context(), builders.Epoch, builders.Time(100)))
+		_, err := restore(t, database, mustBackUp(t, from), nil)
+		must(t, err)
+
+		mustWrite(t, s, placeholder("purged", 5))
+		if names := listNames(t, s); len(names) > 0 {
+			t.Errorf("got %v, want the purged record not to return", names)
+		}
+		if until, err := s.WatchedUntil(t.Context()); err != nil || !until.Equal(builders.Time(200)) {
+			t.Errorf("WatchedUntil() = %v, %v; want second 200", until, err)
+		}
+	})
+}
+
+// A table or column that a migration adds must be added to copyFrom.
+func TestRestoreCopiesTheWholeSchema(t *testing.T) {
+	s := openStore(t, filepath.Join(t.TempDir(), "history.db"))
+	got, err := scanStrings(s.reader.QueryContext(t.Context(), `SELECT t.name || '.' || c.name
+	  FROM sqlite_schema t, pragma_table_info(t.name) c WHERE t.type = 'table' AND t.name NOT IN ('migrations', 'sqlite_sequence')`))
+	must(t, err)
+
+	missed := sets.New(got...).Delete("jobs.id", "jobs.size", "parts.job", "unsettled.uid") // The target derives these.
+	for table, columns := range map[string]string{
+		"jobs": jobColumns, "parts": "kind, name, version, time, data", "watched": "since, until", "namespaces": "name, uid, purged_until",
+	} {
+		for column := range strings.SplitSeq(columns, ",") {
+			missed.Delete(table + "." + strings.TrimSpace(column))
+		}
+	}
+	if len(missed) > 0 {
+		t.Errorf("a restore and a backup of PostgreSQL omit %v", sets.List(missed))
+	}
+}
+
+func TestRestoreInventsNoTimeAfterTheBackup(t *testing.T) {
+	running := func(name string) history.Change {
+		job := builders.TrainJob(name, builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Epoch))
+		job.Status.Resources.GPUsPerNode = 1
+		job.Status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: timeAt(0)}
+		pod := builders.Pod(builders.JobSet(job), "pod")
+		pod.Labels[batchv1.JobCompletionIndexAnnotation] = "0"
+		pod.Status.Conditions[0].LastTransitionTime = timeAt(0)
+		return history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), Pods: []corev1.Pod{*pod}}
+	}
+	from := filepath.Join(t.TempDir(), "history.db")
+	source := openStore(t, from)
+	mustWrite(t, source, running("gone"), running("exists"))
+	must(t, source.RecordWatched(t.Context(), builders.Epoch, builders.Time(3600)))
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		// A server has started with an empty database a day later, and restarts after the restore.
+		s := openStore(t, database)
+		now := builders.Time(25 * 3600)
+		mustWrite(t, s, running("exists"))
+		must(t, s.RecordWatched(t.Context(), now.Add(-time.Minute), now))
+		_, err := restore(t, database, mustBackUp(t, from), nil)
+		must(t, err)
+		_, err = s.MarkMissing(t.Context(), sets.New[types.UID]("exists-uid"), now)
+		must(t, err)
+
+		for uid, hours := range map[types.UID]int64{"gone-uid": 1, "exists-uid": 25} {
+			r := mustGetRecord(t, s, uid)
+			r.AdvanceTo(now)
+			if r.RunSeconds != hours*3600 || r.GPUHours != float64(hours) {
+				t.Errorf("%s has run for %d seconds and %v GPU-hours, want %d hours", uid, r.RunSeconds, r.GPUHours, hours)
+			}
 		}
 	})
 }
