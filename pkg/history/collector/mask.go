@@ -26,53 +26,62 @@ type masker struct {
 // anything. field is the name of the field that holds value. Names, training metrics and Secret
 // references are not masked.
 func (m masker) mask(field string, value any) (masked any, changed bool) {
-	// maskChild returns a map value or slice element with its secrets masked.
-	maskChild := func(field string, element any) any {
-		element, ok := m.mask(field, element)
-		changed = changed || ok
-		return element
-	}
-
 	switch v := value.(type) {
 	case string:
 		text := redact.MaskSecrets(v)
 		return text, text != v
 	case map[string]any:
-		changed = maskCommandLine(v)
-		name, _ := v["name"].(string)
-		for key, element := range v {
-			text, isText := element.(string)
-			switch {
-			case field == "trainerStatus" && key == "metrics":
-			case isText && isLabel(field, text):
-				v[key] = redact.MaskLabel(text)
-				changed = changed || v[key] != text
-			case m.isSecretEntry(field, name, key, text):
-				v[key] = redact.MaskedValue
-				changed = changed || text != redact.MaskedValue
-			case !isName(key, text):
-				v[key] = maskChild(key, element)
-			}
-		}
+		return v, m.maskObject(field, v)
 	case []any:
-		isCommand := field == "command" || field == "args"
-		if m.omitCommands && isCommand && len(v) > 0 {
-			return []any{redact.MaskedValue}, len(v) > 1 || v[0] != redact.MaskedValue
-		}
+		return m.maskList(field, v)
+	}
 
-		if isCommand {
-			field = "" // maskCommandLine has masked the strings, but not those of a nested list.
-		} else {
-			changed = maskArguments(v) // An external runtime can have arguments in any list.
-		}
-		for i, element := range v {
-			if _, isText := element.(string); !isText {
-				v[i] = maskChild(field, element)
-			}
+	return value, false
+}
+
+func (m masker) maskObject(field string, object map[string]any) (changed bool) {
+	changed = maskCommandLine(object)
+	name, _ := object["name"].(string)
+	for key, element := range object {
+		text, isText := element.(string)
+		switch {
+		case field == "trainerStatus" && key == "metrics":
+		case isText && isLabel(field, text):
+			object[key] = redact.MaskLabel(text)
+			changed = changed || object[key] != text
+		case m.isSecretEntry(field, name, key, text):
+			object[key] = redact.MaskedValue
+			changed = changed || text != redact.MaskedValue
+		case !isName(key, text):
+			masked, hasSecret := m.mask(key, element)
+			object[key] = masked
+			changed = changed || hasSecret
 		}
 	}
 
-	return value, changed
+	return changed
+}
+
+func (m masker) maskList(field string, list []any) (masked []any, changed bool) {
+	isCommand := field == "command" || field == "args"
+	if m.omitCommands && isCommand && len(list) > 0 {
+		return []any{redact.MaskedValue}, len(list) > 1 || list[0] != redact.MaskedValue
+	}
+
+	if isCommand {
+		field = "" // maskCommandLine has masked the strings, but not those of a nested list.
+	} else {
+		changed = maskArguments(list) // An external runtime can have arguments in any list.
+	}
+	for i, element := range list {
+		if _, isText := element.(string); !isText {
+			masked, hasSecret := m.mask(field, element)
+			list[i] = masked
+			changed = changed || hasSecret
+		}
+	}
+
+	return list, changed
 }
 
 // maskCommandLine masks the command and the arguments of an object such as a container. The value of
