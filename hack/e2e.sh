@@ -76,8 +76,8 @@ fi
 TRAINJOB_E2E_FRAMEWORKS=$(hack/cluster/frameworks.sh) || [[ $? == 3 ]] || exit 1
 export TRAINJOB_E2E_FRAMEWORKS
 if [[ -z ${SHORT:-} ]]; then
-  TRAINJOB_E2E_OPENMPI=$(hack/cluster/frameworks.sh openmpi) || [[ $? == 3 ]] || exit 1
-  export TRAINJOB_E2E_OPENMPI
+  TRAINJOB_E2E_LONG_FRAMEWORKS=$(hack/cluster/frameworks.sh long) || [[ $? == 3 ]] || exit 1
+  export TRAINJOB_E2E_LONG_FRAMEWORKS
 fi
 
 if [[ $# == 0 && -n ${RUN:-}${SHORT:-} ]]; then

@@ -203,6 +203,8 @@ type checkpointExample struct {
 	flags []string
 	// runs is the number of calls of runObserved.
 	runs int
+	// conda is the directory of the conda environment that has the example's requirements.
+	conda string
 }
 
 func forEachCheckpointExample(t *testing.T, test func(*checkpointExample)) {
@@ -216,7 +218,12 @@ func forEachCheckpointExample(t *testing.T, test func(*checkpointExample)) {
 			}
 			t.Parallel()
 
-			p, claim := newWorkdirProject(t)
+			conda := filepath.Join(os.Getenv(testbed.FrameworksEnv), "torch")
+			if name == "transformers" {
+				conda = filepath.Join(os.Getenv(testbed.LongFrameworksEnv), "transformers")
+			}
+
+			p, claim := newWorkdirProject(t, func(_ *scenario, spec *trainer.TrainingRuntimeSpec) { testbed.ReplaceConda(spec, conda) })
 			p.source = t.TempDir()
 			harness.Must(t, os.CopyFS(p.source, os.DirFS(harness.ArtifactPath("examples", "checkpoints", name))))
 			p.write("observe.py", readFile(t, "testdata", "observe.py"))
@@ -225,7 +232,7 @@ func forEachCheckpointExample(t *testing.T, test func(*checkpointExample)) {
 			flags, _, _ := strings.Cut(strings.TrimPrefix(harness.Commands(t, checkpointGuide, prefix), prefix), " -- ")
 			// The nodes have no package index, and conda omits a dependency that Lightning needs only for URLs.
 			flags += " -e PIP_NO_DEPS=1"
-			test(&checkpointExample{project: p, name: name, claim: claim, flags: strings.Fields(flags)})
+			test(&checkpointExample{project: p, name: name, claim: claim, conda: conda, flags: strings.Fields(flags)})
 		})
 	}
 }
@@ -246,8 +253,7 @@ func (e *checkpointExample) runLocally(want string, interrupt func(pid int)) {
 	harness.Must(e.t, err)
 	defer reader.Close()
 
-	python := filepath.Join(os.Getenv(testbed.FrameworksEnv), "torch", "bin", "python")
-	cmd := exec.CommandContext(e.t.Context(), python, "observe.py", e.dir())
+	cmd := exec.CommandContext(e.t.Context(), filepath.Join(e.conda, "bin", "python"), "observe.py", e.dir())
 	cmd.Dir = e.source
 	cmd.Env = append(os.Environ(), "OMP_NUM_THREADS=1")
 	cmd.Stdout = writer
