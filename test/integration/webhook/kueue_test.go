@@ -42,7 +42,7 @@ func TestAddedQueueLabelIsDenied(t *testing.T) {
 
 	expectDenied := func() {
 		t.Helper()
-		const want = "only 1 of the 3 MPI workers toward quota"
+		const want = "set it to 4, so that Kueue counts all MPI workers"
 		if out, err := setQueue(t, namespace, "q"); err == nil || !strings.Contains(out, want) {
 			t.Fatalf("got error %v and output %q, want a denial with %q", err, out, want)
 		}
@@ -65,7 +65,7 @@ func TestAddedQueueLabelGetsWarnings(t *testing.T) {
 	onlyCPUs := &corev1.ResourceRequirements{Limits: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("4")}}
 	env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.Trainer(trainer.Trainer{ResourcesPerNode: onlyCPUs}))
 
-	const want = "omits the runtime's nvidia.com/gpu"
+	const want = "the runtime's nvidia.com/gpu, which this field omits"
 	if out, err := setQueue(t, namespace, "q"); err != nil || !strings.Contains(out, want) {
 		t.Errorf("got error %v and output %q, want a warning with %q", err, out, want)
 	}
