@@ -1,6 +1,8 @@
-"""Tests the reading of NCCL's flight recorder. The dumps follow PyTorch's ProcessGroupNCCL.cpp, and are not from a GPU."""
+"""Tests the reading of NCCL's flight recorder. Group imitates PyTorch's ProcessGroupNCCL.cpp."""
 
+import json
 import os
+import pathlib
 import sys
 import unittest
 from unittest import mock
@@ -106,6 +108,29 @@ class RecorderTest(unittest.TestCase):
         for name, group in cases.items():
             with self.subTest(name):
                 self.assertIsNone(group.report().waiting)
+
+    def test_recorded_dumps(self):
+        """The file has the counters and the last seven entries of rank 0 of two, with PyTorch 2.11 on an NVIDIA H200."""
+        found = {}
+        for line in (pathlib.Path(__file__).parent / "testdata" / "nccl-recorder.jsonl").read_text().splitlines():
+            dump = json.loads(line)
+            for entry in dump["entries"]:
+                entry.update(process_group=("0", "default_pg"), time_created_ns=entry["record_id"])
+            unfinished = read_entries({"nccl": dump}, ["0"])[1]
+            found[dump["when"]] = trainjob_torch.operation_of(unfinished[0]).name if unfinished else None
+
+        want = {
+            "in an all-reduce": "all_reduce",
+            "in a receive with the number of the last collective": None,  # A documented limit.
+            "in a batch": "send 0->1",
+            "after batches": None,
+            "in an all-reduce after batches": "all_reduce",
+            "after uneven gathers": None,
+            "in an all-reduce after uneven gathers": "all_reduce",
+            "after a graph with a batch": None,
+            "in an all-reduce after that graph": "all_reduce",
+        }
+        self.assertEqual(found, want)
 
     def test_blocking_wait(self):
         torch = mock.Mock(**{"version.hip": None})
