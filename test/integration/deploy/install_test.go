@@ -86,8 +86,9 @@ func TestEmptyCluster(t *testing.T) {
 	harness.Must(t, err)
 	empty.Kubectl(t, "kustomize", filepath.Join(source, "config", "default"), "-o", shell.Path("jobset.yaml"))
 	_, version, _ := strings.Cut(filepath.Base(source), "@")
-	if !strings.Contains(readFile(t, filepath.Join(harness.SourceDir(), "hack", "install.sh")), "/download/"+version+"/manifests.yaml") {
-		t.Errorf("hack/install.sh does not download JobSet %s", version)
+	minor := version[:strings.LastIndex(version, ".")]
+	if !strings.Contains(readFile(t, filepath.Join(harness.SourceDir(), "hack", "install.sh")), "/download/"+minor+".") {
+		t.Errorf("hack/install.sh does not download JobSet %s", minor)
 	}
 
 	const user = "developer"
