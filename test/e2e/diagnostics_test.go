@@ -248,6 +248,9 @@ func (tc *diagnosticCase) runFaulty(t *testing.T) (grade, message string) {
 	}
 	before, _, _ := strings.Cut(tc.script(t), cmp.Or(tc.Want.Line, "# fault"))
 	wantLine := fmt.Sprintf("at train.py:%d in ", strings.Count(before, "\n")+1)
+	if strings.Contains(message, "CUDA error") {
+		wantLine = strings.Replace(wantLine, "at ", "at or before ", 1)
+	}
 	t.Logf("want %q, %q and %q", tc.Want.Text, wantLine, wantRank)
 
 	// The message of a peer error says that the cause is in another process.

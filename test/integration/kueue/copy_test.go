@@ -65,6 +65,20 @@ func TestCopyPodIsScheduled(t *testing.T) {
 	}
 }
 
+// Once the training pods are gone, logs reads the claim through a pod, which Kueue must not hold back.
+func TestLogsPodIsScheduled(t *testing.T) {
+	t.Parallel()
+	env.ProvisionVolumes(t)
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "gpu")
+	user := newResearcher(t, namespace, builders.TorchSpec())
+	startRun(t, user, "--queue", harness.KueueQueue, "--detach").ExpectExit(0)
+	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
+	env.Kubectl(t, "-n", namespace, "delete", "pods", "--all")
+
+	waitForHelperPod(t, user, func() *plugin.Command { return user.Start(t, "logs", "a") })
+}
+
 // createCPUAndGPUQueue creates a default LocalQueue with the flavors of the queue in docs/admin/kueue.md.
 func createCPUAndGPUQueue(t *testing.T, namespace string) {
 	t.Helper()

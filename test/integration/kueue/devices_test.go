@@ -72,6 +72,10 @@ func TestReservedQuota(t *testing.T) {
 	limits := func(spec *trainer.TrainingRuntimeSpec) {
 		podSpec(spec, "node").Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": *newQuantity(1), "memory": resource.MustParse("2Gi")}
 	}
+	requestLimits := func(spec *trainer.TrainingRuntimeSpec) {
+		resources := &podSpec(spec, "node").Containers[0].Resources
+		resources.Requests = resources.Limits
+	}
 	fourWorkers := func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.Spec.ReplicatedJobs[1].Template.Spec.Parallelism = new(int32(4))
 	}
@@ -91,6 +95,17 @@ func TestReservedQuota(t *testing.T) {
 		"request above the limit": {
 			runtime: edit(builders.TorchSpec(), limits), spec: `{trainer: {resourcesPerNode: {requests: {memory: 8Gi}}}}`,
 			wantErr: "set both the request and the limit",
+		},
+		"limit below the request": {
+			runtime: withCPU(builders.TorchSpec(), "1"), spec: `{trainer: {resourcesPerNode: {limits: {cpu: 500m}}}}`,
+			wantErr: "set both the request and the limit",
+		},
+		"limit of a device that the runtime requests": {
+			runtime: edit(builders.TorchSpec(), limits, requestLimits), spec: `{trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 2}}}}`,
+			wantErr: "the pods request 4 nvidia.com/gpu, but Kueue would reserve 2",
+		},
+		"no mlPolicy": {
+			runtime: builders.PlainSpec(), spec: `{trainer: {` + oneGPU + `}}`, wantErr: "or set its mlPolicy.numNodes",
 		},
 		"request and limit": {
 			runtime: edit(builders.TorchSpec(), limits), needsNewKueue: true,
