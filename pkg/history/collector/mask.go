@@ -20,6 +20,8 @@ import (
 type masker struct {
 	// omitCommands enables masking of all commands, arguments and environment variable values.
 	omitCommands bool
+	// trainJobFlag is a flag whose value is the first argument of a runtime's training container, or "".
+	trainJobFlag string
 }
 
 // mask masks the secrets in decoded JSON, in place where possible, and reports whether it changed
@@ -42,6 +44,10 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 func (m masker) maskObject(field string, object map[string]any) (changed bool) {
 	changed = maskCommandLine(object)
 	name, _ := object["name"].(string)
+	if m.trainJobFlag != "" && name == trainer.ContainerNode {
+		changed = maskCommandLine(map[string]any{"command": []any{m.trainJobFlag}, "args": object["args"]}) || changed
+	}
+
 	for key, element := range object {
 		text, isText := element.(string)
 		switch {

@@ -1,6 +1,7 @@
 package collector
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -65,6 +67,72 @@ func TestMaskCommandLine(t *testing.T) {
 		"labels: {a: token=Vq9x}, name: token=Vq9x}"
 	if got := (masker{}).maskYAML(snapshot); got == "" || strings.Contains(got, "Vq9x") {
 		t.Errorf("expected a snapshot without the secret, got:\n%s", got)
+	}
+}
+
+// snapshotWithCommand returns the snapshot of a runtime whose training container has the given command and arguments.
+func snapshotWithCommand(t *testing.T, job *trainer.TrainJob, command, args []string) *corev1.ConfigMap {
+	t.Helper()
+	spec := builders.TorchSpec()
+	container := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0]
+	container.Command = command
+	container.Args = args
+
+	cm, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("torch", spec)))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	return cm
+}
+
+func TestCommandLineSpansTrainJobAndRuntime(t *testing.T) {
+	const value = "k7&hunter2"
+	args := []string{value, "--lr", "1"}
+
+	for flag, isSecret := range map[string]bool{"--hf_token": true, "--dataset": false} {
+		command := []string{"train", flag}
+		for _, tc := range []struct{ job, runtime trainer.Trainer }{
+			{job: trainer.Trainer{Args: args}, runtime: trainer.Trainer{Command: command}},
+			{job: trainer.Trainer{Command: command}, runtime: trainer.Trainer{Command: []string{"other"}, Args: args}},
+		} {
+			for _, order := range []string{"job snapshot status", "job status snapshot", "snapshot job status"} {
+				t.Run(fmt.Sprintf("%s in the TrainJob: %t, %s", flag, tc.job.Command != nil, order), func(t *testing.T) {
+					f := newFixture(t)
+					job := builders.TrainJob("a", builders.Trainer(tc.job))
+					cm := snapshotWithCommand(t, job, tc.runtime.Command, tc.runtime.Args)
+					isStored := func() bool {
+						text, err := yaml.Marshal(f.flushAndGetRecord(job.UID))
+						return err != nil || strings.Contains(string(text), "hunter2")
+					}
+
+					for step := range strings.FieldsSeq(order) {
+						switch step {
+						case "job":
+							f.observe(job, watch.Added, f.clock.Now())
+						case "status":
+							f.observe(withSnapshotStatus(job, cm), watch.Modified, f.clock.Now())
+						case "snapshot":
+							f.onSnapshot(f.applyTransform(cm), watch.Added)
+							continue // There may be no record yet.
+						}
+						if isStored() && isSecret {
+							t.Errorf("the secret is stored after the step %q", step)
+						}
+					}
+					if got := isStored(); got == isSecret || f.flushAndGetRecord(job.UID).Snapshot == "" {
+						t.Errorf("the value is stored: %t, want %t, and a snapshot", got, !isSecret)
+					}
+
+					// A foreground deletion removes the snapshot first.
+					f.onSnapshot(f.applyTransform(cm), watch.Deleted)
+					f.observe(withSnapshotStatus(job, cm), watch.Deleted, f.clock.Now())
+					if got := isStored(); got == isSecret {
+						t.Errorf("after the deletion, the value is stored: %t, want %t", got, !isSecret)
+					}
+				})
+			}
+		}
 	}
 }
 

@@ -46,6 +46,8 @@ type lookupGroup struct {
 type ownerEntry struct {
 	job       types.UID
 	deletedAt time.Time // zero while the object exists
+	// commands is set only for a TrainJob.
+	commands commandEnds
 }
 
 type deferredLookups struct {

@@ -72,8 +72,6 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 		return nil, err
 	}
 
-	record.MaskArguments()
-
 	return record, nil
 }
 

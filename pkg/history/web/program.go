@@ -29,7 +29,8 @@ func getProgram(record *history.Record) program {
 		return program{} // The spec may have overridden the runtime.
 	}
 
-	container := record.RuntimeContainer()
+	runtime, _ := record.DecodeSnapshot() // A missing or external runtime has an empty container.
+	container := runtime.TrainingContainer()
 	overrides := ptr.Deref(record.TrainJob.Spec.Trainer, trainer.Trainer{})
 	if overrides.Command != nil {
 		container.Command = overrides.Command

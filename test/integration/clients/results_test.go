@@ -73,8 +73,8 @@ func TestHistoryMasksValueOfRuntimeFlag(t *testing.T) {
 	env.NewRuntime(t, namespace, spec)
 	job := env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{Args: []string{"k7&hunter2", "--lr", "1"}}))
 	server.waitForRecord(t, user, namespace, "a", func(record *history.Record) string {
-		if got := strings.Join(record.TrainJob.Spec.Trainer.Args, " "); got != "(masked) --lr 1" {
-			return "got the arguments " + got
+		if got := strings.Join(record.TrainJob.Spec.Trainer.Args, " "); got != "(masked) --lr 1" || record.Snapshot == "" {
+			return "want a snapshot and a masked value, got the arguments " + got
 		}
 		return ""
 	})
