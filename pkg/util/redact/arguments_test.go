@@ -54,6 +54,9 @@ func TestTrainingFlagsAreNotMasked(t *testing.T) {
 		"--new_special_tokens examples/train/new_special_tokens/tokens.txt --kv-channels 128 --num-query-groups 4",
 		// diffusers and sd-scripts
 		"--placeholder_token=<dog-remy> --initializer_token=dog --token_string bxthoai --num_vectors_per_token 1 --token_abstraction TOK",
+		// ESPnet and latent diffusion
+		"--token_list data/en_token_list/bpe_unigram5000/tokens.txt --src_token_list=/data/bpe500/tokens.txt",
+		"model.cond_stage_key=txt model.params.first_stage_key=jpg --metric_key_prefix eval",
 		// transformers, TRL, fairseq and OpenRLHF
 		"--eos_token <|im_end|> --pad_token [PAD] --forced_bos_token ro_RO --ignore_pad_token_for_loss true --max-tokens 4096",
 		"--input_key question --label_key answer data.prompt_key=prompt actor.loss_agg_mode=token-mean actor.ppo_max_token_len_per_gpu=24000",
@@ -67,6 +70,9 @@ func TestCredentialsWithTheNamesOfTrainingFlags(t *testing.T) {
 	for _, line := range []string{
 		"--token_value=3f9a0c71d2e84b56a7c1", "HF_TOKEN_READ=kQzRwTnXbVmLpYhG", "--token_secret=word", "--secret_token_name=word",
 		"--stop_token=hf_" + strings.Repeat("aB3", 12), "--password=<word>", "GH_PAT=word", "DB_PW=1234",
+		"--token_list=3f9a0c71d2e84b56a7c1,/kQzRwTnXbVmLpYhG", "--token_list=/kQzRwTnXbVmLpYhG/3f9a0c71d2", "--secret_token_list=a.txt",
+		"--hf_token=a.txt", "STAGE_KEY=word", "--cond_stage_key=3f9a0c71d2e84b56a7c1", "--api_key_prefix=word",
+		"--metric_key_prefix=kQzRwTnXbVmLpYhG",
 	} {
 		name, _, _ := strings.Cut(line, "=")
 		expectMaskedArguments(t, []string{line}, []string{name + "=" + MaskedValue})
@@ -91,4 +97,24 @@ func TestKnownFormats(t *testing.T) {
 
 func TestMaskSecretsInQuotedCommandLine(t *testing.T) {
 	expectMasked(t, `t.py '--db-password=k7&V '\''q9' --token 'a'\''b' --lr 1`, `t.py '--db-password=(masked)' --token '(masked)' --lr 1`)
+}
+
+func TestMaskSecretsMasksWholeShellWords(t *testing.T) {
+	for _, word := range []string{`k7'&'Vq9x`, `k7"&"Vq9x`, `k7' 'Vq9x`, `k7'& V'`, `'k7'"&"Vq9x`, `"k7"\&Vq9x`, `k7\'Vq9x`, `k7'"'V";"q`} {
+		for _, template := range []string{`train --password=§ --name 'a b'`, `a 'b' && DB_PW=§ train "c"`, "train --hf_token §; ls\necho 'a'"} {
+			expectMasked(t, strings.ReplaceAll(template, "§", word), strings.ReplaceAll(template, "§", MaskedValue))
+		}
+	}
+
+	// The quote around a command line is not part of its last word.
+	for template, word := range map[string]string{
+		`sh -c "train --password=§" && echo "a"`: `k7'&'Vq9x`,
+		`sh -c 'train --password=§' && echo 'a'`: `k7"&"Vq9x`,
+		`{"run":"train --password=§","a":"b"}`:   `k7`,
+		`run(["train","--password=§","--lr"])`:   `k7`,
+		"sh -c '\ntrain --password=§'\necho 'a'": `k7`,
+		`login(token='§',user='me')`:             `k7`,
+	} {
+		expectMasked(t, strings.ReplaceAll(template, "§", word), strings.ReplaceAll(template, "§", MaskedValue))
+	}
 }

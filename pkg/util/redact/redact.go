@@ -11,12 +11,15 @@ const MaskedValue = "(masked)"
 
 // dataKeyQualifiers are the words before "key" in the names that dataKeyRegexp matches.
 var dataKeyQualifiers = []string{
-	"answer", "audio", "batch", "caption", "chosen", "class", "column", "completion", "content", "context", "conversation",
-	"dataset", "dict", "eval", "feature", "field", "group", "id", "ignore", "image", "index", "input", "instruction", "json",
-	"jsonl", "label", "loss", "mask", "message", "metadata", "metric", "monitor", "obs", "output", "partition", "prompt",
-	"query", "question", "rejected", "response", "reward", "score", "sort", "source", "split", "src", "state", "target", "task",
-	"text", "tgt", "train", "video",
+	"answer", "audio", "batch", "caption", "chosen", "class", "column", "completion", "cond_stage", "content", "context",
+	"conversation", "dataset", "dict", "eval", "feature", "field", "first_stage", "group", "id", "ignore", "image", "index",
+	"input", "instruction", "json", "jsonl", "label", "loss", "mask", "message", "metadata", "metric", "monitor", "obs",
+	"output", "partition", "prompt", "query", "question", "rejected", "response", "reward", "score", "sort", "source", "split",
+	"src", "state", "target", "task", "text", "tgt", "train", "video",
 }
+
+// keyRolePattern matches what can follow "key" in the names that dataKeyRegexp matches.
+const keyRolePattern = `[_.-](column|col|field|name|prefix)s?`
 
 // wordPattern matches a word such as text, TEXT or questionText2, but rarely random letters of mixed case.
 const wordPattern = `([A-Z]{1,10}|[A-Za-z][a-z]{0,19}([A-Z][a-z]{2,19}){0,2})\d{0,2}`
@@ -57,8 +60,10 @@ var (
 	specialTokenRegexp = regexp.MustCompile(`^(<[|/]?[A-Za-z][\w-]{0,23}\|?>|\[[A-Z_]{2,12}\])`)
 	// dataKeyRegexp matches the end of the name of a setting that selects a field of a dataset or a
 	// dictionary, such as --input_key. Any other kind of key is assumed to be a credential.
-	dataKeyRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(` + strings.Join(dataKeyQualifiers, "|") + `)s?[_.-]keys?$` +
-		`|^-*key[_.-](column|col|field|name|prefix)s?$`)
+	dataKeyRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(` + strings.Join(dataKeyQualifiers, "|") + `)s?[_.-]keys?(` + keyRolePattern + `)?$` +
+		`|^-*key` + keyRolePattern + `$`)
+	// textFileRegexp matches a value that starts with the path of a file such as a vocabulary.
+	textFileRegexp = regexp.MustCompile(`^[\w./-]+\.(txt|json|vocab|model)([\s"']|$)`)
 	// fieldNamesRegexp matches a value that starts with a list of short words, unlike a random credential.
 	fieldNamesRegexp = regexp.MustCompile(`^` + wordPattern + `([_./,-]+(` + wordPattern + `|\d{1,3}))*,?([\s;&|)}\]"'\\]|$)`)
 	// literalsRegexp matches a value that has only literals, and leadingLiteralRegexp captures one at the start of a text.
@@ -164,9 +169,10 @@ func IsSecret(name, value string) bool {
 		return secretNameRegexp.MatchString(name[:match[0]])
 	}
 
-	// A service generates its access tokens, so they are never words.
-	isWord := textTokenRegexp.MatchString(name) && fieldNamesRegexp.MatchString(value)
-	if isWord || specialTokenRegexp.MatchString(value) {
+	// A service generates its access tokens, so they are never words or file names.
+	isReadable := fieldNamesRegexp.MatchString(value) || textFileRegexp.MatchString(value)
+	isText := isReadable && textTokenRegexp.MatchString(name)
+	if isText || specialTokenRegexp.MatchString(value) {
 		return secretNameRegexp.MatchString(strings.ReplaceAll(strings.ToLower(name), "token", ""))
 	}
 
@@ -202,6 +208,7 @@ func MaskSecrets(text string) string {
 	}
 
 	var masked strings.Builder
+	var quotes quoteTracker
 	copied := 0
 	for i := 0; i < len(text); {
 		length := strings.IndexFunc(text[i:], endsName)
@@ -212,7 +219,7 @@ func MaskSecrets(text string) string {
 		name := text[i : i+length]
 		isQuotedFlag := strings.HasSuffix(text[:i], "'") && strings.HasPrefix(name, "--")
 		i += max(length, 1)
-		if start, end := findSecret(name, text[i:], isQuotedFlag); start < end {
+		if start, end := findSecret(name, text[i:], quotes.openAt(text, i), isQuotedFlag); start < end {
 			masked.WriteString(text[copied : i+start])
 			masked.WriteString(MaskedValue)
 			i += end
@@ -237,13 +244,18 @@ func endsName(r rune) bool {
 	}
 }
 
-// findSecret returns the position of a secret value in text, or an empty range if there is none.
-// text is the input that follows the setting's name. isQuotedFlag specifies that a quote precedes the
-// name, as in '--password=a&b'.
-func findSecret(name, text string, isQuotedFlag bool) (start, end int) {
+func isSecretName(name string) bool {
 	lower := strings.ToLower(name)
 	hasHint := slices.ContainsFunc(secretNameHints, func(hint string) bool { return strings.Contains(lower, hint) })
-	if !hasHint || !secretNameRegexp.MatchString(name) {
+
+	return hasHint && secretNameRegexp.MatchString(name)
+}
+
+// findSecret returns the position of a secret value in text, or an empty range if there is none.
+// text is the input that follows the setting's name. enclosing is the quote that is open at the name,
+// or zero. isQuotedFlag specifies that a quote precedes the name, as in '--password=a&b'.
+func findSecret(name, text string, enclosing byte, isQuotedFlag bool) (start, end int) {
+	if !isSecretName(name) {
 		return 0, 0
 	}
 
@@ -262,6 +274,7 @@ func findSecret(name, text string, isQuotedFlag bool) (start, end int) {
 	quote := ""
 	if isQuotedFlag && syntax == shellAssignment {
 		quote = "'"
+		enclosing = 0 // It ends with the value's quote.
 	} else if match := openingQuoteRegexp.FindStringSubmatch(peek()); match != nil {
 		quote = match[1]
 		start += len(match[0])
@@ -272,45 +285,53 @@ func findSecret(name, text string, isQuotedFlag bool) (start, end int) {
 	if !isSecretAssignment(name, syntax, quote, peek()) {
 		return 0, 0
 	}
-	if quote != "" {
-		return start, start + quotedValueLength(text[start:], quote)
+
+	isShell := syntax == shellAssignment || syntax == flagArgument
+	if quote == "" {
+		value := unquotedValue(name, syntax, text[start:], enclosing)
+		if syntax == mapEntry && scheme == "" && isProse(value, text[start+len(value):]) {
+			return 0, 0
+		}
+
+		return start, start + trimValue(value)
 	}
 
-	delimiters := " \t\r\n;&|\"'"
-	if syntax == mapEntry && strings.HasSuffix(strings.ToLower(name), "cookie") {
-		delimiters = "\r\n\"'"
+	// A shell continues the word after the quote, as in --password='k7'"&"Vq9x. Python does not.
+	end = start + quotedValueLength(text[start:], quote)
+	if rest, isClosed := strings.CutPrefix(text[end:], quote); isClosed && isShell && isFlagOrEnvName(name) {
+		if length := trimValue(rest[:shellWordLength(rest, enclosing)]); length > 0 {
+			return len(match[0]), end + len(quote) + length
+		}
 	}
 
-	value := text[start:]
-	rest := ""
-	if i := indexDelimiter(value, delimiters); i >= 0 {
-		rest = value[i:]
-		value = value[:i]
+	return start, end
+}
+
+// unquotedValue returns the start of text that is the value of a setting.
+func unquotedValue(name string, syntax int, text string, enclosing byte) string {
+	switch {
+	case syntax == shellAssignment, syntax == flagArgument:
+		return text[:shellWordLength(text, enclosing)]
+	case syntax == mapEntry && strings.HasSuffix(strings.ToLower(name), "cookie"):
+		return text[:indexDelimiter(text, "\r\n\"'")]
 	}
 
-	if syntax == mapEntry && scheme == "" && isProse(value, rest) {
-		return 0, 0
-	}
+	return text[:indexDelimiter(text, wordDelimiters)]
+}
 
+// trimValue returns the length of an unquoted value without the punctuation that follows it.
+func trimValue(value string) int {
 	// A token in the value may be masked already, as in user:(masked). That parenthesis is part of the value.
 	length := len(strings.TrimRight(value, `,)}]\`))
 	if i := strings.LastIndex(value, MaskedValue); i >= 0 {
 		length = max(length, i+len(MaskedValue))
 	}
 
-	return start, start + length
+	return length
 }
 
-// indexDelimiter is like strings.IndexAny, but skips what a backslash hides from a shell, as in a\&b.
-func indexDelimiter(text, delimiters string) int {
-	for i := range len(text) {
-		isEscaped := i > 0 && text[i-1] == '\\' && strings.IndexByte(" ;&|", text[i]) >= 0
-		if !isEscaped && strings.IndexByte(delimiters, text[i]) >= 0 {
-			return i
-		}
-	}
-
-	return -1
+func isFlagOrEnvName(name string) bool {
+	return strings.HasPrefix(name, "--") || name == strings.ToUpper(name)
 }
 
 // isSecretAssignment reports whether a secret is assigned to name. syntax is a submatch index of
@@ -330,8 +351,7 @@ func isSecretAssignment(name string, syntax int, quote, value string) bool {
 	case flagArgument:
 		return isFlag && !isNextFlag
 	case listElement:
-		isFlagOrEnvName := isFlag || name == strings.ToUpper(name)
-		return isFlagOrEnvName && quote != "" && !isNextFlag
+		return isFlagOrEnvName(name) && quote != "" && !isNextFlag
 	case mapEntry:
 		return name != "key" && name != "keys" // as in tolerations and selectors
 	}
