@@ -179,7 +179,7 @@ func TestPluginRunCredentialsInCommand(t *testing.T) {
 	p := newProject(t)
 	token := "hf_" + strings.Repeat("hunter", 6)
 	want := map[string]string{
-		"FILE_TOKEN":          "hunter$0",
+		"FILE_TOKEN":          "hunter$0$1",
 		"GH_PAT":              "hunter1",
 		"DB_PW":               "hunter2",
 		"SLACK":               "https://hooks.slack.com/services/T0/B0/hunter3",
@@ -188,7 +188,7 @@ func TestPluginRunCredentialsInCommand(t *testing.T) {
 		"TRAINJOB_ARGUMENT_2": "k7&hunter5",
 	}
 	plugin.WriteFile(t, p.dir, "job.yaml",
-		"{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, spec: {trainer: {env: [{name: FILE_TOKEN, value: hunter$0}]}}}")
+		"{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, spec: {trainer: {env: [{name: FILE_TOKEN, value: hunter$0$$1}]}}}")
 	flags := "--detach --name=first -f " + filepath.Join(p.dir, "job.yaml")
 	for _, name := range []string{"GH_PAT", "DB_PW", "SLACK", "DISCORD"} {
 		flags += " -e " + name + "=" + want[name]

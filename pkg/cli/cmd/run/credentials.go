@@ -2,7 +2,9 @@ package run
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -29,6 +31,52 @@ func isReadByController(name string) bool {
 // looksLikeCredential recognizes a name such as WANDB_API_KEY, or a value such as a URL with a password.
 func looksLikeCredential(name, value string) bool {
 	return redact.IsSecret(name, value) || redact.MaskSecrets(value) != value
+}
+
+var (
+	// expansionRegexp matches what the kubelet interprets in the value of an environment variable. See
+	// https://kubernetes.io/docs/tasks/inject-data-application/define-interdependent-environment-variables/.
+	expansionRegexp = regexp.MustCompile(`\$\$|\$\([^)]*\)`)
+	// referencesRegexp matches a text that only refers to environment variables.
+	referencesRegexp = regexp.MustCompile(`^(\$\([A-Za-z_][\w.-]*\))+$`)
+)
+
+// unescape returns what a program receives for the value of an environment variable, unless that has a
+// reference such as $(NAME), which only the kubelet can resolve.
+func unescape(value string) (received string, hasReference bool) {
+	received = expansionRegexp.ReplaceAllStringFunc(value, func(match string) string {
+		if match == "$$" {
+			return "$"
+		}
+
+		hasReference = hasReference || referencesRegexp.MatchString(match)
+
+		return match
+	})
+
+	return received, hasReference
+}
+
+// checkUnmovableCredentials reports the credentials that must stay in the TrainJob, because their
+// values have references. It returns an error for a known token, and otherwise warns.
+func checkUnmovableCredentials(variables []corev1.EnvVar, warn func(string)) error {
+	const advice = "put the credential in a variable of its own before it, and refer to that as $(NAME), or replace the value as with -e "
+
+	for _, env := range variables {
+		_, hasReference := unescape(env.Value)
+		if !hasReference || referencesRegexp.MatchString(env.Value) || !looksLikeCredential(env.Name, env.Value) {
+			continue
+		}
+
+		field := "spec.trainer.env[" + env.Name + "] refers to another variable, so it stays in the TrainJob, and everyone who can read that "
+		if redact.ContainsToken(env.Value) {
+			return errors.New(field + "would see its access token: " + advice + env.Name)
+		}
+
+		warn(field + "sees it. If it has a credential, " + advice + env.Name)
+	}
+
+	return nil
 }
 
 // moveCredentials replaces environment variables with references to the TrainJob's Secret, and returns
