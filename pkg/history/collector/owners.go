@@ -48,6 +48,8 @@ type ownerEntry struct {
 	deletedAt time.Time // zero while the object exists
 	// commands is set only for a TrainJob.
 	commands commandEnds
+	// wasStopped is true for a pod that was terminating before it exited.
+	wasStopped bool
 }
 
 type deferredLookups struct {
