@@ -41,8 +41,7 @@ const (
 	DeletionReasonTTLExpired DeletionReason = "TTLExpired"
 	// DeletionReasonRequested means that a user or another controller deleted the TrainJob.
 	DeletionReasonRequested DeletionReason = "Requested"
-	// DeletionReasonUnknown means that the history server did not observe the deletion, and no
-	// event explains it.
+	// DeletionReasonUnknown means that the history server did not observe the deletion.
 	DeletionReasonUnknown DeletionReason = "Unknown"
 )
 

@@ -40,15 +40,6 @@ func (r *Record) Settle() {
 		}
 	}
 
-	for _, e := range timeline.Occurrences(r.TrainJob, r.Events) {
-		if e.Reason == timeline.EventTTLExpired && r.DeletionReason == DeletionReasonUnknown && !r.Finished.IsZero() {
-			r.DeletionReason = DeletionReasonTTLExpired
-			if e.Time.Before(r.Deleted) {
-				r.Deleted = trainjob.LatestTime(e.Time, r.Finished)
-			}
-		}
-	}
-
 	// The status of an external runtime has no totals, so only the transitions reveal a suspension.
 	if trainjob.UsesExternalRuntime(r.TrainJob) {
 		row := r.Timeline(cmp.Or(r.LastUpdateTime, timeline.LastActivity(r.TrainJob))).TrainJob

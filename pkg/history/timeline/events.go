@@ -1,10 +1,6 @@
 package timeline
 
 import (
-	"cmp"
-	"slices"
-	"time"
-
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -13,47 +9,25 @@ import (
 
 // Reasons of the controller's events that the history interprets.
 const (
-	EventCompleted  = "Completed"
-	EventFailed     = "Failed"
-	EventScaled     = "Scaled"
-	EventTTLExpired = "TTLExpired"
+	EventCompleted = "Completed"
+	EventFailed    = "Failed"
 )
 
-// Occurrence is one time at which an event was recorded.
-type Occurrence struct {
-	*corev1.Event
-	Time time.Time
-}
-
-// Occurrences returns the first and the last occurrence of each event of the TrainJob itself, oldest first.
-func Occurrences(job *trainer.TrainJob, events []corev1.Event) []Occurrence {
-	var all []Occurrence
-	for i := range events {
-		e := &events[i]
+// FinalEvent returns the outcome that the events of a TrainJob report, if any. They must be sorted by time.
+func FinalEvent(job *trainer.TrainJob, events []corev1.Event) (_ Transition, found bool) {
+	for _, e := range events {
 		if e.InvolvedObject.Kind != trainer.TrainJobKind || e.InvolvedObject.UID != job.UID {
 			continue
 		}
 
-		if e.Count > 1 && !e.FirstTimestamp.IsZero() {
-			all = append(all, Occurrence{Event: e, Time: e.FirstTimestamp.Time})
-		}
-		all = append(all, Occurrence{Event: e, Time: cmp.Or(e.LastTimestamp.Time, podinfo.EventTime(e).Time)})
-	}
-
-	slices.SortStableFunc(all, func(a, b Occurrence) int { return a.Time.Compare(b.Time) })
-	return all
-}
-
-// FinalEvent returns the outcome that the events of a TrainJob report, if any.
-func FinalEvent(job *trainer.TrainJob, events []corev1.Event) (_ Transition, found bool) {
-	for _, e := range Occurrences(job, events) {
+		at := podinfo.EventTime(&e).Time
 		switch e.Reason {
 		case EventCompleted:
-			return Transition{Time: e.Time, State: trainer.TrainJobComplete}, true
+			return Transition{Time: at, State: trainer.TrainJobComplete}, true
 		case EventFailed:
-			return Transition{Time: e.Time, State: trainer.TrainJobFailed, Message: e.Message}, true
+			return Transition{Time: at, State: trainer.TrainJobFailed, Message: e.Message}, true
 		case trainer.ReasonDeadlineExceeded, trainer.ReasonTrainingRuntimeNotSupported:
-			return Transition{Time: e.Time, State: trainer.TrainJobFailed, Reason: e.Reason, Message: e.Message}, true
+			return Transition{Time: at, State: trainer.TrainJobFailed, Reason: e.Reason, Message: e.Message}, true
 		}
 	}
 

@@ -8,10 +8,8 @@ import (
 
 func TestEventReasonsMatchTheController(t *testing.T) {
 	for got, want := range map[string]string{
-		EventCompleted:  controller.EventCompleted,
-		EventFailed:     controller.EventFailed,
-		EventScaled:     controller.EventScaled,
-		EventTTLExpired: controller.EventTTLExpired,
+		EventCompleted: controller.EventCompleted,
+		EventFailed:    controller.EventFailed,
 	} {
 		if got != want {
 			t.Errorf("the history expects the event reason %q, but the controller records %q", got, want)

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
@@ -108,7 +109,7 @@ func TestHistoryOutage(t *testing.T) {
 	env.WaitForAttempt(t, namespace, "restarted", 2)
 	env.WaitForDeleted(t, namespace, "deleted")
 	for _, name := range []string{"completed", "failed", "unseen"} {
-		env.WaitForEvent(t, namespace, name, timeline.EventTTLExpired)
+		env.WaitForEvent(t, namespace, name, controller.EventTTLExpired)
 		env.WaitForDeleted(t, namespace, name)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
@@ -141,7 +142,7 @@ func TestHistoryOutage(t *testing.T) {
 	}
 
 	for name, want := range map[string]string{
-		"completed": "Complete, TTLExpired", "failed": "Failed, TTLExpired", "unseen": "Complete, TTLExpired", "deleted": "Unknown, Unknown",
+		"completed": "Complete, Unknown", "failed": "Failed, Unknown", "unseen": "Complete, Unknown", "deleted": "Unknown, Unknown",
 	} {
 		r := server.waitForRecord(t, user, namespace, name, func(r *history.Record) string {
 			return findMissing(fmt.Sprintf("%s: %s, %s, uncertain: %t", name, r.State, r.DeletionReason, r.Uncertain), want+", uncertain: true")
