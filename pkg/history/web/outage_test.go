@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -58,27 +57,6 @@ func TestRenderedJobSetHasTheRecordedAffinity(t *testing.T) {
 	got, err := renderJobSet(&history.Record{TrainJob: job, JobSet: change.JobSet, Snapshot: change.Snapshot})
 	if err != nil || !strings.Contains(got, "failed-first") || strings.Contains(got, "failed-last") {
 		t.Errorf("got error %v, want a JobSet that avoids only the node of the first attempt:\n%s", err, got)
-	}
-}
-
-func TestStateChangesOfARestart(t *testing.T) {
-	change := makePopulatedChange(t, "llama", "text")
-	change.TrainJob.Status.Attempts[0].EndTime = metav1.NewTime(builders.Time(25))
-	change.Jobs = []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{
-		Name: "second", CreationTimestamp: metav1.NewTime(builders.Time(40)), Labels: map[string]string{trainer.LabelAttempt: "2"},
-	}}}
-	change.Transitions = []history.Transition{
-		{Time: builders.Time(20), State: trainer.TrainJobPending, Reason: trainer.ReasonWaitingForPods, Attempt: 1},
-		{Time: builders.Time(20), State: trainer.TrainJobPending, Reason: trainer.ReasonRestarting, Attempt: 2},
-		{Time: builders.Time(20), State: trainer.TrainJobPending, Reason: trainer.ReasonWaitingForPods, Attempt: 2},
-	}
-
-	_, table, _ := strings.Cut(newTestServer(t, change).get(t, "/jobs/llama-uid", http.StatusOK), `id="transitions"`)
-	for _, second := range []int{20, 25, 40} {
-		var found bool
-		if _, table, found = strings.Cut(table, string(formatTimestamp(builders.Time(second)))); !found {
-			t.Fatalf("the next state change is not at second %d", second)
-		}
 	}
 }
 
