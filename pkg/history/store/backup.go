@@ -100,8 +100,11 @@ func convertToSQLite(ctx context.Context, postgres *sql.DB) (*sql.DB, error) {
 	if err == nil && stored != supported {
 		err = fmt.Errorf("it has schema version %d instead of %d: use the same version as the history server", stored, supported)
 	}
-	if err == nil {
-		_, err = target.copyFrom(ctx, source, func(string) error { return nil })
+	for table, columns := range tableColumns {
+		if err == nil {
+			insert := fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s)", table, columns, wordRegexp.ReplaceAllString(columns, "?"))
+			err = target.copyTable(ctx, source, table, insert)
+		}
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("failed to copy the database: %w", err), db.Close())

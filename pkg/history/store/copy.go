@@ -2,29 +2,74 @@ package store
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // replaceJobSQL inserts a row of jobs, or replaces every column of an older version, which can be a placeholder.
 var replaceJobSQL = insertJobSQL + " ON CONFLICT (uid) DO UPDATE SET " +
-	regexp.MustCompile(`\w+`).ReplaceAllString(jobColumns, "$0 = excluded.$0") + " WHERE excluded.version > jobs.version"
+	wordRegexp.ReplaceAllString(jobColumns, "$0 = excluded.$0") + " WHERE excluded.version > jobs.version"
 
-// copyFrom adds the contents of a database with the same schema version, and returns the number of
-// records that it has committed. It calls committed with the last ID of each batch.
-func (s *Store) copyFrom(ctx context.Context, source querier, committed func(lastID string) error) (copied int, err error) {
-	if err := s.copyRows(ctx, source, "SELECT since, until FROM watched", upsertWatchedSQL, new(int64), new(int64)); err != nil {
+// wordRegexp matches each name in a list of columns.
+var wordRegexp = regexp.MustCompile(`\w+`)
+
+// tableColumns lists the columns of each table that holds the history.
+var tableColumns = map[string]string{
+	"jobs":       "id, size, " + jobColumns,
+	"parts":      "job, kind, name, version, time, data",
+	"watched":    "since, until",
+	"namespaces": "name, uid, purged_until",
+}
+
+// copyTable runs insert with each row of a table in source, in one transaction.
+func (s *Store) copyTable(ctx context.Context, source querier, table, insert string) error {
+	rows, err := source.QueryContext(ctx, "SELECT "+tableColumns[table]+" FROM "+table)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+
+	values := make([]any, strings.Count(tableColumns[table], ",")+1)
+	pointers := make([]any, len(values))
+	for i := range values {
+		pointers[i] = &values[i]
+	}
+
+	return s.inTx(ctx, func(tx *sql.Tx) error {
+		statement, err := tx.PrepareContext(ctx, insert)
+		if err != nil {
+			return err
+		}
+		defer statement.Close()
+
+		for rows.Next() {
+			if err := rows.Scan(pointers...); err != nil {
+				return err
+			}
+			if _, err := statement.ExecContext(ctx, values...); err != nil {
+				return err
+			}
+		}
+
+		return rows.Err()
+	})
+}
+
+// moveFrom merges a temporary SQLite database into s, and returns the number of records that it has committed.
+func (s *Store) moveFrom(ctx context.Context, source *Store) (moved int, err error) {
+	if err := s.copyTable(ctx, source.reader, "watched", upsertWatchedSQL); err != nil {
 		return 0, fmt.Errorf("failed to copy the watched periods: %w", err)
 	}
 
-	err = s.copyRows(ctx, source, "SELECT name, uid, purged_until FROM namespaces",
-		"INSERT INTO namespaces (name, uid, purged_until) VALUES ($1, $2, $3) "+keepLatestPurgeSQL, new(string), new(string), new(int64))
-	if err != nil {
+	const insertNamespace = "INSERT INTO namespaces (name, uid, purged_until) VALUES ($1, $2, $3) " + keepLatestPurgeSQL
+	if err := s.copyTable(ctx, source.reader, "namespaces", insertNamespace); err != nil {
 		return 0, fmt.Errorf("failed to copy the namespaces: %w", err)
 	}
 
-	ids, err := scanStrings(source.QueryContext(ctx, "SELECT id FROM jobs ORDER BY id"))
+	ids, err := scanStrings(source.reader.QueryContext(ctx, "SELECT id FROM jobs ORDER BY id"))
 	if err != nil {
 		return 0, wrapReadError(err)
 	}
@@ -32,43 +77,25 @@ func (s *Store) copyFrom(ctx context.Context, source querier, committed func(las
 	for batch := range slices.Chunk(ids, batchSize) {
 		err := s.withRowWriter(ctx, replaceJobSQL, upsertNewerObjectSQL, func(w *rowWriter) error {
 			for _, id := range batch {
-				if err := w.copyRecord(ctx, source, id); err != nil {
+				if err := w.copyRecord(ctx, source.reader, id); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 		if err != nil {
-			return copied, err
+			return moved, err
 		}
+		moved += len(batch)
 
-		copied += len(batch)
-		if err := committed(batch[len(batch)-1]); err != nil {
-			return copied, err
-		}
-	}
-
-	return copied, nil
-}
-
-// copyRows runs insert with each row that query returns. values holds a pointer for each column.
-func (s *Store) copyRows(ctx context.Context, source querier, query, insert string, values ...any) error {
-	rows, err := source.QueryContext(ctx, query)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		if err := rows.Scan(values...); err != nil {
-			return err
-		}
-		if _, err := s.writer.ExecContext(ctx, insert, values...); err != nil {
-			return err
+		// The default volume cannot hold a full database twice, so the source shrinks as the database grows.
+		_, err = source.writer.ExecContext(ctx, "DELETE FROM parts WHERE job <= $1; PRAGMA incremental_vacuum", batch[len(batch)-1])
+		if err != nil {
+			return moved, err
 		}
 	}
 
-	return rows.Err()
+	return moved, nil
 }
 
 // copyRecord copies the record with the given ID in source. A server that started with an empty

@@ -61,11 +61,7 @@ func Restore(ctx context.Context, database, tempDir string, backup io.Reader, ad
 		return 0, fmt.Errorf("failed to prepare the backup: %w", err)
 	}
 
-	restored, err = target.copyFrom(ctx, source.reader, func(lastID string) error {
-		// The default volume cannot hold a full database twice, so the copy shrinks as the database grows.
-		_, err := source.writer.ExecContext(ctx, "DELETE FROM parts WHERE job <= $1; PRAGMA incremental_vacuum", lastID)
-		return err
-	})
+	restored, err = target.moveFrom(ctx, source)
 	if err != nil {
 		return restored, fmt.Errorf("failed after %d records, so repeat the restore: %w", restored, err)
 	}

@@ -255,17 +255,15 @@ func TestRestoreMergesPurgesAndWatchedPeriods(t *testing.T) {
 	})
 }
 
-// A table or column that a migration adds must be added to copyFrom.
+// A table or column that a migration adds must be added to tableColumns and to moveFrom.
 func TestRestoreCopiesTheWholeSchema(t *testing.T) {
 	s := openStore(t, filepath.Join(t.TempDir(), "history.db"))
 	got, err := scanStrings(s.reader.QueryContext(t.Context(), `SELECT t.name || '.' || c.name
 	  FROM sqlite_schema t, pragma_table_info(t.name) c WHERE t.type = 'table' AND t.name NOT IN ('migrations', 'sqlite_sequence')`))
 	must(t, err)
 
-	missed := sets.New(got...).Delete("jobs.id", "jobs.size", "parts.job", "unsettled.uid") // The target derives these.
-	for table, columns := range map[string]string{
-		"jobs": jobColumns, "parts": "kind, name, version, time, data", "watched": "since, until", "namespaces": "name, uid, purged_until",
-	} {
+	missed := sets.New(got...).Delete("unsettled.uid") // It is empty once the database is open.
+	for table, columns := range tableColumns {
 		for column := range strings.SplitSeq(columns, ",") {
 			missed.Delete(table + "." + strings.TrimSpace(column))
 		}
