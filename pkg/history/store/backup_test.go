@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/test/util/builders"
 )
 
 func must(t *testing.T, err error) {
@@ -179,4 +180,39 @@ func TestFilesArePrivate(t *testing.T) {
 	}
 	openStore(t, database)
 	expectPrivate("history.db", "history.db-wal", "history.db-shm")
+}
+
+// The guide says to run pg_restore on an empty database before the server starts.
+func TestPgRestoreBeforeTheServerStarts(t *testing.T) {
+	if postgresErr != nil {
+		t.Skip(postgresErr)
+	}
+
+	createDatabase := func() string {
+		database, err := server.CreateDatabase(t.Context(), fmt.Sprintf("test%d", databases.Add(1)))
+		must(t, err)
+		return database
+	}
+
+	database := createDatabase()
+	original := openStore(t, database)
+	mustWrite(t, original, newChange("a", 1, withPod("p"), withEvents(2, 10)))
+	must(t, original.RecordWatched(t.Context(), builders.Time(10), builders.Time(20)))
+	archive := filepath.Join(t.TempDir(), "history.dump")
+	must(t, server.Run(t.Context(), "pg_dump", "--format=custom", "--file", archive, "--dbname", database))
+
+	empty := createDatabase()
+	must(t, server.Run(t.Context(), "pg_restore", "--dbname", empty, archive))
+	restored := openStore(t, empty)
+	mustWrite(t, restored, newChange("b", 2)) // Its ID must follow the restored ones.
+	mustGetRecord(t, restored, "b-uid")
+	if diff := cmp.Diff(mustGetRecord(t, original, "a-uid"), mustGetRecord(t, restored, "a-uid")); diff != "" {
+		t.Errorf("unexpected record (-want +got):\n%s", diff)
+	}
+
+	started := createDatabase()
+	openStore(t, started)
+	if err := server.Run(t.Context(), "pg_restore", "--dbname", started, archive); !strings.Contains(fmt.Sprint(err), "already exists") {
+		t.Errorf("got error %v after the server has started, want pg_restore to fail", err)
+	}
 }

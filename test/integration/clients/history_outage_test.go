@@ -165,6 +165,56 @@ func TestHistoryOutage(t *testing.T) {
 	expectContains(t, printed, "Complete", "~ marks a value")
 }
 
+// After scaling up and down again, a TrainJob has the same pods and totals as if nothing had happened.
+func TestHistoryOfScalingDuringAnOutage(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	server := startHistoryServer(t, dir)
+	namespace := env.Namespace(t)
+	user := viewerToken(t, namespace)
+	spec := harness.WithHeldPods(builders.TorchSpec())
+	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 8}
+	env.NewRuntime(t, namespace, spec)
+	env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(2))}))
+	isMarked := func(r *history.Record) bool {
+		r.TrainJob.Status.Resources.GPUsPerNode = 1 // The simulated nodes have no GPUs.
+		r.AdvanceTo(time.Now())
+		return r.GPUHoursUncertain
+	}
+
+	server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
+		if isMarked(r) {
+			return fmt.Sprintf("got marked GPU-hours before the outage, with gaps %v", r.Gaps)
+		}
+		return hasRunningPods(r)
+	})
+	server.stop(t)
+
+	for _, n := range []int{8, 2} {
+		env.PatchTrainJob(t, namespace, "a", fmt.Sprintf(`{"spec": {"trainer": {"numNodes": %d}}}`, n))
+		harness.Eventually(t, harness.Timeout, func() string {
+			pods := env.ListPods(t, namespace, "a", "node")
+			isRunning := !slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodRunning })
+			if len(pods) != n || !isRunning {
+				return fmt.Sprintf("got %d pods (all running: %t), want %d running pods", len(pods), isRunning, n)
+			}
+			return ""
+		})
+		time.Sleep(time.Second) // Gaps have whole seconds.
+	}
+
+	server = startHistoryServer(t, dir)
+	r := server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
+		if len(r.Gaps) == 0 {
+			return "the record has no gap"
+		}
+		return hasRunningPods(r)
+	})
+	if !isMarked(r) || r.Uncertain {
+		t.Errorf("got %+v (GPU-hours marked: %t), want marked GPU-hours, and the exact times from the status", r.Summary, r.GPUHoursUncertain)
+	}
+}
+
 func TestHistoryLosesTheAPIServer(t *testing.T) {
 	t.Parallel()
 	// Authentication keeps working, so that the pages can be read.

@@ -22,6 +22,7 @@ var env harness.Env
 func TestMain(m *testing.M) {
 	harness.SetParallelism(8)
 	options := cluster.FullStack()
+	options.JobSetFeatureGates = map[string]bool{"ElasticJobSet": true}
 	if harness.IsLong() {
 		var err error
 		if issuer, err = startIssuer(&options); err != nil {

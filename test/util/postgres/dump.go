@@ -36,3 +36,12 @@ func (s *Server) Restore(ctx context.Context, database string, dump []byte) erro
 
 	return nil
 }
+
+// Run runs a client of the server's version, such as pg_restore. An error includes its output.
+func (s *Server) Run(ctx context.Context, binary string, args ...string) error {
+	if out, err := exec.CommandContext(ctx, filepath.Join(s.bin, binary), args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s failed: %w: %s", binary, err, out)
+	}
+
+	return nil
+}
