@@ -100,8 +100,12 @@ func TestMaskSecretsInQuotedCommandLine(t *testing.T) {
 }
 
 func TestMaskSecretsMasksWholeShellWords(t *testing.T) {
-	for _, word := range []string{`k7'&'Vq9x`, `k7"&"Vq9x`, `k7' 'Vq9x`, `k7'& V'`, `'k7'"&"Vq9x`, `"k7"\&Vq9x`, `k7\'Vq9x`, `k7'"'V";"q`} {
-		for _, template := range []string{`train --password=§ --name 'a b'`, `a 'b' && DB_PW=§ train "c"`, "train --hf_token §; ls\necho 'a'"} {
+	for _, word := range []string{
+		`k7'&'Vq9x`, `k7"&"Vq9x`, `k7' 'Vq9x`, `k7'& V'`, `'k7'"&"Vq9x`, `"k7"\&Vq9x`, `k7\'Vq9x`, `k7'"'V";"q`, `my'&'secret`,
+	} {
+		for _, template := range []string{
+			`train --password=§ --name 'a b'`, `a 'b' && DB_PW=§ train "c"`, "train --hf_token §; ls\necho 'a'",
+		} {
 			expectMasked(t, strings.ReplaceAll(template, "§", word), strings.ReplaceAll(template, "§", MaskedValue))
 		}
 	}
@@ -113,6 +117,8 @@ func TestMaskSecretsMasksWholeShellWords(t *testing.T) {
 		`{"run":"train --password=§","a":"b"}`:   `k7`,
 		`run(["train","--password=§","--lr"])`:   `k7`,
 		"sh -c '\ntrain --password=§'\necho 'a'": `k7`,
+		`can't use 'TOKEN=§' or 'password: §'`:   `k7`,
+		`can't use 'TOKEN=§' with password='§'`:  `k7`,
 		`login(token='§',user='me')`:             `k7`,
 	} {
 		expectMasked(t, strings.ReplaceAll(template, "§", word), strings.ReplaceAll(template, "§", MaskedValue))

@@ -40,6 +40,13 @@ func shellWordLength(text string, enclosing byte) (length int) {
 			return length
 		}
 
+		// An apostrophe can hide that the quote is a closing one. The name of the next secret must remain readable.
+		part := rest[:end+1+indexDelimiter(rest[end+1:], wordDelimiters)]
+		hasSetting := strings.ContainsAny(part, "=:") || strings.Contains(part, "--")
+		if hasSetting && isSecretName(part) {
+			return length
+		}
+
 		length += end + 2
 	}
 }
