@@ -211,7 +211,7 @@ func TestHistoryOfScalingDuringAnOutage(t *testing.T) {
 		return hasRunningPods(r)
 	})
 	if !isMarked(r) || r.Uncertain {
-		t.Errorf("got %+v (GPU-hours marked: %t), want marked GPU-hours, and the exact times from the status", r.Summary, r.GPUHoursUncertain)
+		t.Errorf("got %+v (GPU-hours marked: %t), want marked GPU-hours and exact times", r.Summary, r.GPUHoursUncertain)
 	}
 }
 

@@ -15,7 +15,7 @@ func TestExtractCredentials(t *testing.T) {
 		{command: []string{"train", "--hub_token", "a $(B)$$", "--db-password=k7&'V"}, want: "train --hub_token $(1) --db-password=$(2)"},
 		{command: []string{"train", "--db=$A+postgres://me:p@ss@db/$B"}, want: "train --db=$$A+postgres://$(1)@db/$$B"},
 		{command: []string{"sh", "-c", `HF_TOKEN=a train --password "b c" $C`}, want: `sh -c HF_TOKEN=$(1) train --password "$(2)" $$C`},
-		{command: []string{"sh", "-c", `train --password=k7'&'Vq9x --token 'a'"b"; ls`}, want: `sh -c train --password=$(1) --token $(2); ls`},
+		{command: []string{"sh", "-c", `t --password=k7'&'V --token 'a'"b"; ls`}, want: `sh -c t --password=$(1) --token $(2); ls`},
 		{command: []string{"sh", "-c", "train --auth me:hf_" + strings.Repeat("aB3", 12)}, want: "sh -c train --auth $(1)"},
 		{command: []string{"sh", "-c", "SLACK_SECRET=https://hooks.slack.com/services/T0/B0/x train"}, want: "sh -c SLACK_SECRET=$(1) train"},
 		{command: []string{"sh", "-c", `a --token 'b' (masked) --token 'b'`}, want: `sh -c a --token '$(1)' $(2) --token '$(3)'`},

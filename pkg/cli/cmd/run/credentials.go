@@ -68,12 +68,12 @@ func checkUnmovableCredentials(variables []corev1.EnvVar, warn func(string)) err
 			continue
 		}
 
-		field := "spec.trainer.env[" + env.Name + "] refers to another variable, so it stays in the TrainJob, and everyone who can read that "
+		problem := "spec.trainer.env[" + env.Name + "] refers to another variable, so everyone who can read the TrainJob sees it"
 		if redact.ContainsToken(env.Value) {
-			return errors.New(field + "would see its access token: " + advice + env.Name)
+			return errors.New(problem + ", and it has an access token: " + advice + env.Name)
 		}
 
-		warn(field + "sees it. If it has a credential, " + advice + env.Name)
+		warn(problem + ": if it has a credential, " + advice + env.Name)
 	}
 
 	return nil
