@@ -46,6 +46,10 @@ type lookupGroup struct {
 type ownerEntry struct {
 	job       types.UID
 	deletedAt time.Time // zero while the object exists
+	// commands is set only for a TrainJob.
+	commands commandEnds
+	// wasStopped is true for a pod that was terminating before it exited.
+	wasStopped bool
 }
 
 type deferredLookups struct {
