@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -83,6 +84,18 @@ func TestResult(t *testing.T) {
 		f.Set(f.succeededPod(1, ""))
 		f.completeJobSet()
 		f.syncAndReset()
+		ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
+		f.expectResult(recorded)
+	})
+
+	runWithFixture(t, "outlives pod 0 if the TrainJob completes at its deadline", func(t *testing.T, f *fixture) {
+		f.setupTraining(builders.Deadline(3600))
+		f.c.updatePod(&podinfo.Pod{}, podinfo.FromPod(f.succeededPod(0, resultMessage)))
+		f.Delete(f.succeededPod(0, resultMessage))
+		f.Set(f.succeededPod(1, ""))
+		f.completeJobSet()
+		f.Step(time.Hour)
+		f.syncDeadline()
 		ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
 		f.expectResult(recorded)
 	})

@@ -1,4 +1,4 @@
-package deadline
+package jobset
 
 import (
 	"strings"
@@ -20,7 +20,7 @@ import (
 
 func TestSyncDeadline(t *testing.T) {
 	// setupExpiredJob creates a TrainJob and its JobSet, and advances the clock to the deadline.
-	setupExpiredJob := func(f *fixture, opts ...builders.TrainJobOption) *jobset.JobSet {
+	setupExpiredJob := func(f *deadlineFixture, opts ...builders.TrainJobOption) *jobset.JobSet {
 		job := builders.TrainJob("a", append(opts, builders.Deadline(60))...)
 		js := builders.JobSet(job, builders.Jobs(builders.ActiveStatus("node")))
 		f.Set(job, js)
@@ -31,7 +31,7 @@ func TestSyncDeadline(t *testing.T) {
 	singleAttempt := func(js *jobset.JobSet) { js.Labels[trainer.LabelAttempt] = "1" }
 	failed := builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "")
 
-	runWithFixture(t, "deletes the JobSet of the last attempt, unless it has finished", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "deletes the JobSet of the last attempt, unless it has finished", func(t *testing.T, f *deadlineFixture) {
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, builders.Epoch))
 		f.Set(job, builders.JobSet(job, singleAttempt, failed))
 		f.sync(0)
@@ -39,7 +39,7 @@ func TestSyncDeadline(t *testing.T) {
 		f.sync(0, deleteJobSet)
 	})
 
-	runWithFixture(t, "does not count a restart for an attempt that fails at the deadline", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "does not count a restart for an attempt that fails at the deadline", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f, func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(3)) })
 		f.Set(builders.JobSet(f.job(), singleAttempt, failed))
 		f.sync(0, getJobSet, writeStatus)
@@ -47,7 +47,7 @@ func TestSyncDeadline(t *testing.T) {
 		ct.Expect(t, "restarts", 0, f.job().Status.Restarts)
 	})
 
-	runWithFixture(t, "fails the TrainJob at the deadline, and not before", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "fails the TrainJob at the deadline, and not before", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f)
 		f.Clock.SetTime(builders.Time(60).Add(-time.Nanosecond))
 		f.sync(time.Nanosecond)
@@ -56,7 +56,7 @@ func TestSyncDeadline(t *testing.T) {
 	})
 
 	// setupFinishedTraining is like setupExpiredJob, with a main container that has exited with code 0.
-	setupFinishedTraining := func(f *fixture, phase corev1.PodPhase) {
+	setupFinishedTraining := func(f *deadlineFixture, phase corev1.PodPhase) {
 		js := setupExpiredJob(f)
 		js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{Name: "node", Replicas: 1}}
 		f.Set(js, builders.Job(js, "node"), builders.Pod(js, "p0", builders.Phase(phase), func(pod *corev1.Pod) {
@@ -65,7 +65,7 @@ func TestSyncDeadline(t *testing.T) {
 		}))
 	}
 
-	runWithFixture(t, "completes succeeded pods whose Job never reports", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "completes succeeded pods whose Job never reports", func(t *testing.T, f *deadlineFixture) {
 		setupFinishedTraining(f, corev1.PodSucceeded)
 		f.sync(reportPollInterval, getJobSet)
 		f.sync(reportPollInterval, getJobSet)
@@ -76,7 +76,7 @@ func TestSyncDeadline(t *testing.T) {
 		ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
 	})
 
-	runWithFixture(t, "waits five minutes for a sidecar", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "waits five minutes for a sidecar", func(t *testing.T, f *deadlineFixture) {
 		setupFinishedTraining(f, corev1.PodRunning)
 		f.Step(5*time.Minute - time.Second)
 		f.sync(time.Second, getJobSet)
@@ -86,7 +86,7 @@ func TestSyncDeadline(t *testing.T) {
 		ct.ExpectContains(t, f.job().Status.Message, "a sidecar was still running")
 	})
 
-	runWithFixture(t, "fails the TrainJob and then deletes the JobSet", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "fails the TrainJob and then deletes the JobSet", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f, builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Epoch))
 		f.Clock.SetTime(builders.Time(45))
 		f.sync(15 * time.Second)
@@ -104,7 +104,7 @@ func TestSyncDeadline(t *testing.T) {
 		f.sync(0)
 	})
 
-	runWithFixture(t, "reports that the deadline is the runtime's default", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "reports that the deadline is the runtime's default", func(t *testing.T, f *deadlineFixture) {
 		job := builders.TrainJob("a")
 		job.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60)), ActiveDeadlineFrom: trainer.DeadlineFromCreation}
 		f.Set(job, builders.JobSet(job, builders.Jobs(builders.ActiveStatus("node"))))
@@ -113,17 +113,17 @@ func TestSyncDeadline(t *testing.T) {
 		ct.ExpectContains(t, f.job().Status.Message, "within 60 seconds", "This deadline is the runtime's default.")
 	})
 
-	runWithFixture(t, "keeps that order while the namespace has a backlog", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "keeps that order while the namespace has a backlog", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f, builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Epoch), func(job *trainer.TrainJob) {
 			job.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60)), ActiveDeadlineFrom: trainer.DeadlineFromCreation}
 			job.Status.FirstStartTime = &metav1.Time{Time: builders.Epoch}
 		})
-		f.c.queue.Add(cache.NewObjectName(builders.Namespace, "other"))
+		f.c.deadlineQueue.Add(cache.NewObjectName(builders.Namespace, "other"))
 		f.sync(0, getJobSet, writeStatus, deleteJobSet)
 	})
 
 	for queue, want := range map[string]string{"": " It was last seen suspended. ", "q": ` It was last seen waiting in Kueue queue "q". `} {
-		runWithFixture(t, "explains why a suspended TrainJob did not run, queue="+queue, func(t *testing.T, f *fixture) {
+		runDeadlineTest(t, "explains why a suspended TrainJob did not run, queue="+queue, func(t *testing.T, f *deadlineFixture) {
 			setupExpiredJob(f, builders.Suspend(true), builders.State(trainer.TrainJobSuspended, trainer.ReasonSuspended, builders.Epoch),
 				func(job *trainer.TrainJob) { job.Labels = map[string]string{trainer.LabelKueueQueueName: queue} })
 			f.sync(0, getJobSet, writeStatus, deleteJobSet)
@@ -133,7 +133,7 @@ func TestSyncDeadline(t *testing.T) {
 		})
 	}
 
-	runWithFixture(t, "completion takes precedence even if the cache is stale", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "completion takes precedence even if the cache is stale", func(t *testing.T, f *deadlineFixture) {
 		js := setupExpiredJob(f)
 		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
 		f.SetLive(js)
@@ -142,7 +142,7 @@ func TestSyncDeadline(t *testing.T) {
 		f.ExpectCount(0, "deadline_enforcement_delay_seconds")
 	})
 
-	runWithFixture(t, "ignores the JobSet of an older TrainJob", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "ignores the JobSet of an older TrainJob", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f)
 		f.Set(builders.JobSet(builders.TrainJob("a", builders.UID("older")), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")))
 		f.sync(0, getJobSet, writeStatus)
@@ -151,7 +151,7 @@ func TestSyncDeadline(t *testing.T) {
 		f.sync(0)
 	})
 
-	runWithFixture(t, "reports active Jobs while the pods of a deleted JobSet are running", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "reports active Jobs while the pods of a deleted JobSet are running", func(t *testing.T, f *deadlineFixture) {
 		active := []trainer.JobStatus{{Name: "node", Active: 1}}
 		js := setupExpiredJob(f, builders.Suspend(true), func(job *trainer.TrainJob) {
 			job.Status.State, job.Status.JobsStatus = trainer.TrainJobSuspended, active
@@ -163,19 +163,19 @@ func TestSyncDeadline(t *testing.T) {
 		ct.Expect(t, "jobsStatus", active, f.job().Status.JobsStatus)
 	})
 
-	runWithFixture(t, "only writes the status of a TrainJob with an external runtime", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "only writes the status of a TrainJob with an external runtime", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f, withExternalRuntime)
 		f.sync(0, writeStatus)
 		f.sync(0)
 	})
 
-	runWithFixture(t, "does not fail the TrainJob if getting the JobSet fails", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "does not fail the TrainJob if getting the JobSet fails", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f)
 		f.Fail(getJobSet, ct.ErrUnavailable)
 		f.expectSyncError(controller.Retryable, getJobSet)
 	})
 
-	runWithFixture(t, "does not fail a TrainJob that may have succeeded if listing its Jobs fails", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "does not fail a TrainJob that may have succeeded if listing its Jobs fails", func(t *testing.T, f *deadlineFixture) {
 		js := setupExpiredJob(f)
 		js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{Name: "node", Replicas: 1}}
 		js.Status.ReplicatedJobsStatus[0].Active = 0
@@ -184,7 +184,7 @@ func TestSyncDeadline(t *testing.T) {
 		f.expectSyncError(controller.Retryable, getJobSet, "list jobs")
 	})
 
-	runWithFixture(t, "does not fail a TrainJob that has changed", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "does not fail a TrainJob that has changed", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f)
 		f.SetLive(f.job())
 		f.expectSyncError(controller.Stale, getJobSet, writeStatus)
@@ -192,7 +192,7 @@ func TestSyncDeadline(t *testing.T) {
 		f.ExpectCount(0, "deadline_enforcement_delay_seconds")
 	})
 
-	runWithFixture(t, "does not delete a JobSet that has finished", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "does not delete a JobSet that has finished", func(t *testing.T, f *deadlineFixture) {
 		js := setupExpiredJob(f, withDeadlineExceeded)
 		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
 		f.SetLive(js)
@@ -201,26 +201,41 @@ func TestSyncDeadline(t *testing.T) {
 		f.sync(0)
 	})
 
-	runWithFixture(t, "does not delete a JobSet again while it is still cached", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "does not delete a JobSet again while it is still cached", func(t *testing.T, f *deadlineFixture) {
 		setupExpiredJob(f, withDeadlineExceeded)
 		_, err := f.trySync(deleteJobSet)
 		f.Must(err)
 		f.sync(0)
 	})
 
-	runWithFixture(t, "records the runtime's default TTL if the TrainJob has no status yet", func(t *testing.T, f *fixture) {
-		setupExpiredJob(f)
+	setupDefaultTTL := func(f *deadlineFixture) {
 		runtime := builders.ClusterTrainingRuntime("torch", builders.TorchSpec())
 		runtime.Spec.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: new(int32(5))}
 		snapshot, err := runtimesnapshot.Encode(f.job(), runtimesnapshot.FromClusterTrainingRuntime(runtime))
 		f.Must(err)
 		f.Set(snapshot)
+	}
+
+	runDeadlineTest(t, "applies no default to an adopted JobSet, even if it is not cached", func(t *testing.T, f *deadlineFixture) {
+		js := setupExpiredJob(f)
+		setupDefaultTTL(f)
+		f.Delete(js)
+		delete(js.Labels, trainer.LabelTrainJobName)
+		f.SetLive(js)
+		f.sync(0, getJobSet, writeStatus, deleteJobSet)
+		ct.Expect(t, "reason", trainer.ReasonDeadlineExceeded, f.job().Status.Reason)
+		ct.Expect(t, "TTL", nil, trainjob.Limits(f.job()).TTLSecondsAfterFinished)
+	})
+
+	runDeadlineTest(t, "records the runtime's default TTL if the TrainJob has no status yet", func(t *testing.T, f *deadlineFixture) {
+		setupExpiredJob(f)
+		setupDefaultTTL(f)
 		f.sync(0, getJobSet, writeStatus, deleteJobSet)
 		expiry, _ := trainjob.TTLExpiry(f.job())
 		ct.Expect(t, "remaining TTL", 5*time.Second, expiry.Sub(f.Clock.Now()))
 	})
 
-	runWithFixture(t, "retries until the JobSet is deleted", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "retries until the JobSet is deleted", func(t *testing.T, f *deadlineFixture) {
 		js := setupExpiredJob(f, withDeadlineExceeded)
 		f.Fail(deleteJobSet, ct.ErrWebhook)
 		f.expectSyncError(controller.Permanent, deleteJobSet)
@@ -234,7 +249,7 @@ func TestSyncDeadline(t *testing.T) {
 		"failed for another reason": builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch),
 		"is managed by MultiKueue":  managedByMultiKueue,
 	} {
-		runWithFixture(t, "ignores a TrainJob that "+name, func(t *testing.T, f *fixture) {
+		runDeadlineTest(t, "ignores a TrainJob that "+name, func(t *testing.T, f *deadlineFixture) {
 			setupExpiredJob(f, opt)
 			f.sync(0)
 		})
@@ -251,7 +266,7 @@ func TestSyncDeadline(t *testing.T) {
 		"suspends a JobSet that owns claims":            {policies: retention(jobset.RetentionPolicyDelete), want: "patch jobsets"},
 		"deletes a JobSet with retained claims":         {policies: retention(jobset.RetentionPolicyRetain), want: deleteJobSet},
 	} {
-		runWithFixture(t, name, func(t *testing.T, f *fixture) {
+		runDeadlineTest(t, name, func(t *testing.T, f *deadlineFixture) {
 			js := setupExpiredJob(f)
 			js.Spec.VolumeClaimPolicies = tc.policies
 			f.Set(js)
@@ -260,7 +275,7 @@ func TestSyncDeadline(t *testing.T) {
 		})
 	}
 
-	runWithFixture(t, "measures the deadline from the last resume", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "measures the deadline from the last resume", func(t *testing.T, f *deadlineFixture) {
 		f.c.deadlineFrom = trainer.DeadlineFromResume
 		setupExpiredJob(f, builders.Suspend(true))
 		f.sync(0)

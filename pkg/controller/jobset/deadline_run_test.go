@@ -1,4 +1,4 @@
-package deadline
+package jobset
 
 import (
 	"context"
@@ -14,18 +14,13 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/controller/failedpods"
-	"github.com/trainjob/controller/pkg/controller/lifecycle/ttl"
 	"github.com/trainjob/controller/pkg/controller/logs"
+	"github.com/trainjob/controller/pkg/controller/ttl"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
 
-const (
-	getJobSet    = "get jobsets"
-	deleteJobSet = "delete jobsets"
-	writeStatus  = "patch trainjobs/status"
-	deleteJob    = "delete trainjobs"
-)
+const deleteTrainJob = "delete trainjobs"
 
 var (
 	withComplete         = builders.State(trainer.TrainJobComplete, "AllJobsCompleted", builders.Time(10))
@@ -34,32 +29,33 @@ var (
 	managedByMultiKueue  = builders.ManagedBy("kueue.x-k8s.io/multikueue")
 )
 
-// fixture holds a controller and a fake cluster. The TrainJob under test is named "a".
-type fixture struct {
+// deadlineFixture holds a controller and a fake cluster. The TrainJob under test is named "a".
+type deadlineFixture struct {
 	*ct.Fixture
 	c *Controller
 }
 
-func runWithFixture(t *testing.T, name string, test func(*testing.T, *fixture)) {
+func runDeadlineTest(t *testing.T, name string, test func(*testing.T, *deadlineFixture)) {
 	ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
 		f.Config.SaveLogs = true
-		c := NewController(f.Config, logs.NewController(f.Config), &failedpods.Store{})
+		c := NewController(f.Config, &controller.SnapshotErrors{}, &failedpods.Store{}, logs.NewController(f.Config), nil)
 		f.ShutDownOnCleanup(c.queue)
+		f.ShutDownOnCleanup(c.deadlineQueue)
 		t.Cleanup(func() { c.logs.Run(t.Context()) }) // The context is canceled before cleanup, so this only shuts down the queue.
-		test(t, &fixture{Fixture: f, c: c})
+		test(t, &deadlineFixture{Fixture: f, c: c})
 	})
 }
 
-func (f *fixture) job() *trainer.TrainJob { return ct.Live(f.Fixture, builders.TrainJob("a")) }
+func (f *deadlineFixture) job() *trainer.TrainJob { return ct.Live(f.Fixture, builders.TrainJob("a")) }
 
-func (f *fixture) trySync(requests ...string) (time.Duration, error) {
+func (f *deadlineFixture) trySync(requests ...string) (time.Duration, error) {
 	f.T.Helper()
-	requeueAfter, err := f.c.syncHandler(f.T.Context(), cache.NewObjectName(builders.Namespace, "a"))
+	requeueAfter, err := f.c.syncDeadline(f.T.Context(), cache.NewObjectName(builders.Namespace, "a"))
 	f.ExpectRequests(requests...)
 	return requeueAfter, err
 }
 
-func (f *fixture) sync(wantRequeue time.Duration, requests ...string) {
+func (f *deadlineFixture) sync(wantRequeue time.Duration, requests ...string) {
 	f.T.Helper()
 	requeueAfter, err := f.trySync(requests...)
 	f.Must(err)
@@ -67,39 +63,42 @@ func (f *fixture) sync(wantRequeue time.Duration, requests ...string) {
 	f.SyncCaches()
 }
 
-func (f *fixture) expectSyncError(want controller.ErrorClass, requests ...string) {
+func (f *deadlineFixture) expectSyncError(want controller.ErrorClass, requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || controller.Classify(err) != want {
 		f.T.Errorf("Got error %v, want error class %d", err, want)
 	}
 }
 
-func (f *fixture) expectBackgroundDeletion(request string) {
+func (f *deadlineFixture) expectBackgroundDeletion(request string) {
 	f.T.Helper()
 	policy := f.Last(request).(clienttesting.DeleteAction).GetDeleteOptions().PropagationPolicy
 	ct.Expect(f.T, "propagation policy", new(metav1.DeletePropagationBackground), policy)
 }
 
-func (f *fixture) runTTLController(ctx context.Context) { ttl.NewController(f.Config).Run(ctx, 1) }
+func (f *deadlineFixture) runTTLController(ctx context.Context) {
+	ttl.NewController(f.Config).Run(ctx, 1)
+}
 
 func TestWallClockTimers(t *testing.T) {
 	config := controller.Config{Clock: clock.RealClock{}}
-	c := NewController(config, logs.NewController(config), &failedpods.Store{})
+	c := NewController(config, &controller.SnapshotErrors{}, &failedpods.Store{}, logs.NewController(config), nil)
 	t.Cleanup(func() {
 		c.logs.Run(t.Context())
 		c.queue.Run(t.Context(), 0)
+		c.deadlineQueue.Run(t.Context(), 0)
 	})
-	if now := c.clock.Now().String(); strings.Contains(now, " m=") {
+	if now := c.wallClock.Now().String(); strings.Contains(now, " m=") {
 		t.Errorf("Now() = %s, want no monotonic clock reading", now)
 	}
 }
 
-func TestRun(t *testing.T) {
-	start := func(f *fixture) {
-		f.Start(func(ctx context.Context) { f.c.Run(ctx, 1) }, f.runTTLController)
+func TestRunDeadlines(t *testing.T) {
+	start := func(f *deadlineFixture) {
+		f.Start(func(ctx context.Context) { f.c.RunDeadlines(ctx, 1) }, f.runTTLController)
 	}
 
-	runWithFixture(t, "enforces a long deadline and the TTL at their expiration times", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "enforces a long deadline and the TTL at their expiration times", func(t *testing.T, f *deadlineFixture) {
 		job := builders.TrainJob("a", builders.Deadline(3*3600), builders.TTL(30))
 		f.SetLive(job, builders.JobSet(job))
 		start(f)
@@ -110,10 +109,10 @@ func TestRun(t *testing.T) {
 		f.Step(30*time.Second - time.Millisecond)
 		f.ExpectRequests()
 		f.Step(time.Millisecond)
-		f.ExpectRequests(deleteJob)
+		f.ExpectRequests(deleteTrainJob)
 	})
 
-	runWithFixture(t, "resets the timer for a recreated TrainJob", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "resets the timer for a recreated TrainJob", func(t *testing.T, f *deadlineFixture) {
 		start(f)
 		f.Set(builders.TrainJob("a", builders.Deadline(10)))
 		f.Set(builders.TrainJob("a", builders.Deadline(20), builders.UID("new")))
@@ -123,25 +122,17 @@ func TestRun(t *testing.T) {
 		f.ExpectRequests(getJobSet, writeStatus)
 	})
 
-	runWithFixture(t, "deletes a JobSet that appears after the deadline", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "deletes a JobSet that appears after the deadline", func(t *testing.T, f *deadlineFixture) {
 		start(f)
 		f.Set(builders.TrainJob("a", withDeadlineExceeded), builders.JobSet(builders.TrainJob("other")))
 		f.Set(builders.JobSet(f.job()))
 		f.ExpectRequests(deleteJobSet)
 	})
 
-	runWithFixture(t, "does not enqueue a TrainJob without a deadline or TTL", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "does not enqueue a TrainJob without a deadline or TTL", func(t *testing.T, f *deadlineFixture) {
 		start(f)
 		f.Set(builders.TrainJob("a"))
 		f.Set(builders.JobSet(f.job()))
 		f.ExpectCount(0, "sync_duration_seconds")
-	})
-}
-
-func TestNewController(t *testing.T) {
-	ct.Run(t, "sets every field", func(t *testing.T, f *ct.Fixture) {
-		c := NewController(f.FullConfig(), &logs.Controller{}, &failedpods.Store{})
-		f.ShutDownOnCleanup(c.queue)
-		ct.ExpectFieldsSet(t, c)
 	})
 }

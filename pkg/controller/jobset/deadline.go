@@ -1,4 +1,4 @@
-package deadline
+package jobset
 
 import (
 	"context"
@@ -7,18 +7,19 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
+
+// This file enforces activeDeadlineSeconds (KEP-2899). A timer is a delayed enqueue. Each sync
+// recomputes the expiry from the TrainJob, so an early sync or a leader change does not affect it.
 
 const (
 	// maxReportDelay limits how long an expired deadline waits for the Jobs of pods that have finished
@@ -28,8 +29,28 @@ const (
 	reportPollInterval = 5 * time.Second
 )
 
-// syncHandler marks a TrainJob as failed when its deadline expires, and then stops its JobSet.
-func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
+// RunDeadlines starts the given number of workers for deadlines, and blocks until ctx is done. They
+// also stop the JobSet of a TrainJob that has failed for another reason, such as the progress deadline.
+func (c *Controller) RunDeadlines(ctx context.Context, workers int) {
+	informers.OnChange(ctx, c.caches.TrainJobs.Informer(), func(job *trainer.TrainJob) {
+		key := cache.MetaObjectToName(job)
+		_, hasDeadline := trainjob.Deadline(job, c.deadlineFrom, c.wallClock.Now())
+		if hasDeadline || shouldStopJobSet(job, c.caches.JobSet(key)) {
+			c.deadlineQueue.Add(key)
+		}
+	})
+	informers.OnChange(ctx, c.caches.JobSets.Informer(), func(js *jobset.JobSet) {
+		key := cache.MetaObjectToName(js)
+		if job := c.caches.ManagedTrainJob(key); job != nil && shouldStopJobSet(job, js) {
+			c.deadlineQueue.Add(key)
+		}
+	})
+
+	c.deadlineQueue.Run(ctx, workers)
+}
+
+// syncDeadline marks a TrainJob as failed when its deadline expires, and then stops its JobSet.
+func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
 	job := c.caches.ManagedTrainJob(key)
 	if job == nil {
 		return 0, nil
@@ -40,7 +61,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 		return 0, c.stopJobSet(ctx, js, job.Status.Reason)
 	}
 
-	now := c.clock.Now()
+	now := c.wallClock.Now()
 	deadline, ok := trainjob.Deadline(job, c.deadlineFrom, now)
 	if !ok {
 		return 0, nil
@@ -55,26 +76,12 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 // enforceDeadline finishes a TrainJob whose deadline has expired. It returns a delay if it must
 // wait for a log or a Job's status first.
 func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob, deadline, now time.Time) (time.Duration, error) {
-	// Completion takes precedence over the deadline. Get the JobSet from the API server, because
-	// failing the TrainJob is irreversible and the status update would not conflict if the cached
-	// JobSet were stale.
-	var js *jobset.JobSet
-	if !trainjob.UsesExternalRuntime(job) {
-		live, err := c.jobSetClient.JobsetV1alpha2().JobSets(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
-		if err != nil && !apierrors.IsNotFound(err) {
-			return 0, fmt.Errorf("failed to get JobSet: %w", err)
-		}
-		if err == nil && trainjob.Controls(job, live) {
-			js = live
-		}
-	}
-
-	children, err := c.getChildren(ctx, job, js)
+	o, err := c.observeAtDeadline(ctx, job, now)
 	if err != nil {
 		return 0, err
 	}
-
-	observed := c.observe(job, js, children, now)
+	var observed jobstatus.Observed
+	c.observeAttempt(o, &observed)
 
 	// The Job controller reports a success late, and not before the pods' sidecars have stopped.
 	unreported := observed.Decision.Unreported
@@ -84,15 +91,21 @@ func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob,
 	}
 	observed.Decision.Succeeded = observed.Decision.Succeeded || unreported == recovery.AwaitsJobs
 
+	// HasTrained gets a new status, because the TrainJob's can be behind after an outage of the controller.
 	message := c.deadlineMessage(job, now)
 	if unreported == recovery.AwaitsSidecars {
 		message = "The main containers have succeeded, but a sidecar was still running five minutes after the deadline. " + message
-	} else if c.hasTrained(job, observed, now) {
+	} else if trainjob.HasTrained(jobstatus.Next(job, observed, now), o.runtime) {
 		message = trainjob.MessageTrainingFinished + ", but a later step has not. " + message
 	}
 	observed.Failure = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: message}
 
-	if wait := c.saveLogs(job, children, observed, deadline, now); wait > 0 {
+	// The logs are deleted with the JobSet. The wait for them is measured from the deadline, so it
+	// adds nothing to a backlog.
+	attempt := attemptForLogs(o, observed.Decision, writeNow)
+	attempt.Cause = jobstatus.CauseOfEnd(job, observed, now)
+	attempt.EndTime = deadline
+	if wait := c.logs.Sync(attempt, now); wait > 0 {
 		return wait, nil
 	}
 
@@ -101,16 +114,58 @@ func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob,
 		return 0, err
 	}
 	if next.Reason == trainer.ReasonDeadlineExceeded {
-		c.metrics.DeadlineEnforced(c.clock.Since(deadline))
+		c.metrics.DeadlineEnforced(c.wallClock.Since(deadline))
 	}
 
 	// Do not wait for the watch event, which would put this request behind every other expired TrainJob.
 	finished := *job
 	finished.Status = *next
-	if shouldStopJobSet(&finished, js) {
-		return 0, c.stopJobSet(ctx, js, next.Reason)
+	if shouldStopJobSet(&finished, o.jobSet) {
+		return 0, c.stopJobSet(ctx, o.jobSet, next.Reason)
 	}
 	return 0, nil
+}
+
+// observeAtDeadline observes a TrainJob with its live JobSet, because completion takes precedence
+// over the deadline, and the status update would not conflict if the cached JobSet were stale. It
+// lists the Jobs and pods only if they may have succeeded.
+func (c *Controller) observeAtDeadline(ctx context.Context, job *trainer.TrainJob, now time.Time) (*observation, error) {
+	if trainjob.UsesExternalRuntime(job) {
+		return c.observe(ctx, job, nil, now), nil
+	}
+
+	js, err := c.getJobSet(ctx, job)
+	if err != nil {
+		return nil, err
+	}
+	o := c.observe(ctx, job, js, now)
+	o.isLive = true
+
+	hasSucceededJob := slices.ContainsFunc(o.children.Jobs, func(job *podinfo.Job) bool { return job.SuccessCriteriaMet })
+	if hasSucceededJob || hasInactiveJob(o.jobSet) {
+		return c.withLiveChildren(ctx, o, js)
+	}
+
+	return o, nil
+}
+
+// hasInactiveJob reports whether a JobSet counts a Job without active pods. That is all that it
+// shows of a Job that has met its success criteria, until the Job's other pods have terminated. js
+// may be nil.
+func hasInactiveJob(js *jobset.JobSet) bool {
+	if js == nil || len(js.Status.ReplicatedJobsStatus) == 0 {
+		return false
+	}
+
+	var inactive int32
+	for i := range js.Spec.ReplicatedJobs {
+		inactive += js.Spec.ReplicatedJobs[i].Replicas
+	}
+	for _, status := range js.Status.ReplicatedJobsStatus {
+		inactive -= status.Active
+	}
+
+	return inactive > 0
 }
 
 // announceWait records an event, once, about what an expired TrainJob is waiting for.
@@ -156,63 +211,4 @@ func (c *Controller) deadlineMessage(job *trainer.TrainJob, now time.Time) strin
 	}
 
 	return message
-}
-
-// shouldStopJobSet reports whether the JobSet is still active after the controller has failed the
-// TrainJob. A finished JobSet is not deleted, because users may need its pod logs.
-func shouldStopJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
-	// The JobSet of an external runtime belongs to that runtime's controller.
-	if trainjob.UsesExternalRuntime(job) {
-		return false
-	}
-	if !trainjob.JobSetActive(js) || !trainjob.Controls(job, js) {
-		return false
-	}
-	// The JobSet has been stopped, and stays for its claims.
-	if ownsClaims(js) && trainjob.JobSetSuspended(js) {
-		return false
-	}
-
-	// With a backoffLimit, the last attempt can end while some of its pods still run.
-	if trainjob.TerminalState(job) == trainer.TrainJobFailed && trainjob.UsesRecovery(js) {
-		return true
-	}
-
-	// JobSet knows of neither deadline, and would keep the pods running.
-	return trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) ||
-		trainjob.FailedWithReason(job, trainer.ReasonProgressDeadlineExceeded)
-}
-
-// ownsClaims reports whether the deletion of a JobSet would also delete volume claims.
-func ownsClaims(js *jobset.JobSet) bool {
-	return slices.ContainsFunc(js.Spec.VolumeClaimPolicies, trainjob.DeletesClaims)
-}
-
-// stopJobSet stops the pods of a JobSet. It prefers a deletion, which works while the JobSet
-// controller is down, but a claim can hold the only copy of a model.
-func (c *Controller) stopJobSet(ctx context.Context, js *jobset.JobSet, reason string) error {
-	if ownsClaims(js) {
-		return controller.SetJobSetSuspended(ctx, c.jobSetClient, js, true)
-	}
-
-	return c.deleteJobSet(ctx, js, reason)
-}
-
-// deleteJobSet deletes a JobSet unless it has changed, because it may have finished. A change
-// enqueues the TrainJob again.
-func (c *Controller) deleteJobSet(ctx context.Context, js *jobset.JobSet, reason string) error {
-	if _, deleted := c.deletedJobSets.Get(js.UID); deleted {
-		return nil
-	}
-
-	err := c.jobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Delete(ctx, js.Name, controller.DeleteOptions(js))
-	switch {
-	case err == nil:
-		c.deletedJobSets.Add(js.UID, nil)
-		klog.FromContext(ctx).Info("Deleted JobSet", "reason", reason)
-	case !apierrors.IsNotFound(err):
-		return fmt.Errorf("failed to delete JobSet: %w", controller.WrapConflict(err))
-	}
-
-	return nil
 }

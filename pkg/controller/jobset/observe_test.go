@@ -1,4 +1,4 @@
-package controller_test
+package jobset
 
 import (
 	"strings"
@@ -10,7 +10,6 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
@@ -28,7 +27,7 @@ func TestJobSetIsLate(t *testing.T) {
 	}
 	sync := func(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Children, second int) {
 		var observed jobstatus.Observed
-		controller.ObserveAttempt(recovery.Input{TrainJob: job, JobSet: js, Children: children, Now: builders.Time(second)}, &observed)
+		evaluateAttempt(recovery.Input{TrainJob: job, JobSet: js, Children: children, Now: builders.Time(second)}, &observed)
 		job.Status = *jobstatus.Next(job, observed, builders.Time(second))
 	}
 	pending := builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Epoch)

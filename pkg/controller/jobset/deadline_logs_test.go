@@ -1,4 +1,4 @@
-package deadline
+package jobset
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 
 // setupHungAttempt creates a running TrainJob with a backoffLimit and a deadline of one minute. Its
 // kubelet serves a log once the returned channel is closed.
-func (f *fixture) setupHungAttempt() (*jobset.JobSet, chan<- struct{}) {
+func (f *deadlineFixture) setupHungAttempt() (*jobset.JobSet, chan<- struct{}) {
 	job := builders.TrainJob("a", builders.Deadline(60), builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Epoch))
 	job.Spec.BackoffLimit = new(int32(3))
 	js := builders.JobSet(job, builders.Jobs(builders.ActiveStatus("node")))
@@ -48,7 +48,7 @@ func (f *fixture) setupHungAttempt() (*jobset.JobSet, chan<- struct{}) {
 	return js, respond
 }
 
-func (f *fixture) expectSavedLog() {
+func (f *deadlineFixture) expectSavedLog() {
 	f.T.Helper()
 	cm := ct.Live(f.Fixture, savedlogs.Encode(f.job(), nil))
 	if cm == nil {
@@ -61,9 +61,11 @@ func (f *fixture) expectSavedLog() {
 }
 
 func TestLogAtDeadline(t *testing.T) {
-	start := func(f *fixture) { f.Start(func(ctx context.Context) { f.c.Run(ctx, 1) }, f.c.logs.Run) }
+	start := func(f *deadlineFixture) {
+		f.Start(func(ctx context.Context) { f.c.RunDeadlines(ctx, 1) }, f.c.logs.Run)
+	}
 
-	runWithFixture(t, "fails the TrainJob as soon as the log has been read", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "fails the TrainJob as soon as the log has been read", func(t *testing.T, f *deadlineFixture) {
 		js, respond := f.setupHungAttempt()
 		close(respond)
 		start(f)
@@ -83,7 +85,7 @@ func TestLogAtDeadline(t *testing.T) {
 		f.expectSavedLog()
 	})
 
-	runWithFixture(t, "waits until two seconds after the deadline, and saves a log that arrives later", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "waits until two seconds after the deadline, and saves a later log", func(t *testing.T, f *deadlineFixture) {
 		_, respond := f.setupHungAttempt()
 		start(f)
 
@@ -98,7 +100,7 @@ func TestLogAtDeadline(t *testing.T) {
 		f.expectSavedLog()
 	})
 
-	runWithFixture(t, "does not wait after downtime", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "does not wait after downtime", func(t *testing.T, f *deadlineFixture) {
 		f.setupHungAttempt()
 		f.Step(time.Hour)
 		start(f)
@@ -106,7 +108,7 @@ func TestLogAtDeadline(t *testing.T) {
 		ct.Expect(t, "reason", trainer.ReasonDeadlineExceeded, f.job().Status.Reason)
 	})
 
-	runWithFixture(t, "completion during the wait takes precedence", func(t *testing.T, f *fixture) {
+	runDeadlineTest(t, "completion during the wait takes precedence", func(t *testing.T, f *deadlineFixture) {
 		js, respond := f.setupHungAttempt()
 		start(f)
 		f.Step(time.Minute)
