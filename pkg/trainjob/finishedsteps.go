@@ -104,14 +104,14 @@ func SetSkippedSteps(js *jobset.JobSet, steps []SkippedStep) {
 		entries = append(entries, fmt.Sprintf("%s=%d", step.Name, step.Replicas))
 	}
 	if len(entries) > 0 {
-		metav1.SetMetaDataAnnotation(&js.ObjectMeta, trainer.AnnotationFinishedSteps, strings.Join(entries, ","))
+		metav1.SetMetaDataAnnotation(&js.ObjectMeta, trainer.AnnotationSkippedSteps, strings.Join(entries, ","))
 	}
 }
 
 // SkippedSteps returns the steps that SetSkippedSteps has recorded.
 func SkippedSteps(js *jobset.JobSet) []SkippedStep {
 	var steps []SkippedStep
-	for entry := range strings.SplitSeq(js.Annotations[trainer.AnnotationFinishedSteps], ",") {
+	for entry := range strings.SplitSeq(js.Annotations[trainer.AnnotationSkippedSteps], ",") {
 		if name, replicas, found := strings.Cut(entry, "="); found {
 			steps = append(steps, SkippedStep{Name: name, Replicas: parseCount(replicas)})
 		}
