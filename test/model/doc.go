@@ -5,7 +5,7 @@
 // Safety invariants (invariants.go) are checked at every write. Liveness invariants (liveness.go)
 // are checked once the faults have stopped and the cluster has reached a steady state.
 //
-// Pods crash, are evicted or deleted, and lose their nodes (pods.go). The model records what really happened to each
+// Pods crash, are evicted or deleted, and lose their nodes (podfaults.go). The model records what really happened to each
 // attempt (attempts.go), and compares the API objects with that record to check the guarantees of recovery (guarantees.go):
 //  1. A correct program never fails, and never completes untrained, through disruptions that the controller observes, until
 //     16 failures have been tolerated. The cause then names the missing or deleted pod.
