@@ -30,7 +30,7 @@ done
 replacements='\.New(Shared|SharedIndex|Indexer|Transforming|TransformingIndexer)?Informer(WithOptions)?\(|\.New\w*Reflector|\.InformerFor\('
 replacements+='|ListWatch|NewStreamWatcher|NegotiatedSerializer|RESTClientFor|listers\.New\w+Lister'
 # The one exception wraps the generated client's serializer, and acts only after that has failed to decode an object.
-exception='^pkg/util/undecodable/undecodable\.go:[0-9]+:.*(NegotiatedSerializer|RESTClientFor)'
+exception='^pkg/undecodable/undecodable\.go:[0-9]+:.*(NegotiatedSerializer|RESTClientFor)'
 if grep -rnE --include '*.go' --exclude '*_test.go' --exclude-dir cli "$replacements" cmd pkg | grep -vE "$exception"; then
   fail "Get informers and listers from a generated factory, and clients from NewForConfig or undecodable.NewRESTClient."
 fi

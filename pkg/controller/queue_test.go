@@ -19,6 +19,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/fairqueue"
 )
 
 // runQueue runs a queue with one worker and the given keys, in a synctest bubble. The returned
@@ -47,7 +48,7 @@ func TestQueueRequeue(t *testing.T) {
 		requeueAfter time.Duration
 		err          error
 	}
-	const ms, base = time.Millisecond, minBackoff
+	const ms, base = time.Millisecond, fairqueue.MinBackoff
 	failure := result{err: errors.New("failure")}
 	var backoffs []time.Duration
 	for i := range 12 {

@@ -18,7 +18,7 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/undecodable"
+	"github.com/trainjob/controller/pkg/undecodable"
 )
 
 // maxRuntimes is the maximum number of ClusterTrainingRuntime names used as label values. Names are

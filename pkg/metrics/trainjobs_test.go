@@ -14,7 +14,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/util/undecodable"
+	"github.com/trainjob/controller/pkg/undecodable"
 	"github.com/trainjob/controller/test/util/builders"
 )
 

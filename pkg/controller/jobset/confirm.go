@@ -133,7 +133,7 @@ func (c *Controller) warnOfSlowPodWatch(o *observation) {
 	_, warn := wait.advance(o.now)
 	c.state.Update(o.job, func(s *jobState) { s.podWatch = wait })
 	if warn {
-		c.recorder.Eventf(o.job, corev1.EventTypeWarning, controller.EventPodWatchDelayed,
+		c.recorder.Eventf(o.job, corev1.EventTypeWarning, trainjob.EventPodWatchDelayed,
 			"The Jobs have succeeded, but one of their pods is gone, and may have been interrupted. "+
 				"Waiting for the controller's pod watch, which is over a minute behind. "+
 				"Ask your administrator to check the API server and the TrainJob controller's log.")

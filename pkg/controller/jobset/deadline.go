@@ -11,11 +11,11 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/jobstatus"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
+	"github.com/trainjob/controller/pkg/util/informerutil"
 )
 
 // This file enforces activeDeadlineSeconds (KEP-2899). A timer is a delayed enqueue. Each sync
@@ -32,14 +32,14 @@ const (
 // RunDeadlines starts the given number of workers for deadlines, and blocks until ctx is done. They
 // also stop the JobSet of a TrainJob that has failed for another reason, such as the progress deadline.
 func (c *Controller) RunDeadlines(ctx context.Context, workers int) {
-	informers.OnChange(ctx, c.caches.TrainJobs.Informer(), func(job *trainer.TrainJob) {
+	informerutil.OnChange(ctx, c.caches.TrainJobs.Informer(), func(job *trainer.TrainJob) {
 		key := cache.MetaObjectToName(job)
 		_, hasDeadline := trainjob.Deadline(job, c.deadlineFrom, c.wallClock.Now())
 		if hasDeadline || shouldStopJobSet(job, c.caches.JobSet(key)) {
 			c.deadlineQueue.Add(key)
 		}
 	})
-	informers.OnChange(ctx, c.caches.JobSets.Informer(), func(js *jobset.JobSet) {
+	informerutil.OnChange(ctx, c.caches.JobSets.Informer(), func(js *jobset.JobSet) {
 		key := cache.MetaObjectToName(js)
 		if job := c.caches.ManagedTrainJob(key); job != nil && shouldStopJobSet(job, js) {
 			c.deadlineQueue.Add(key)

@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
@@ -28,7 +28,7 @@ func (c *Controller) warnOfSlowGarbageCollection(o *observation) time.Duration {
 	remaining, warn := wait.advance(o.now)
 	c.state.Update(o.job, func(s *jobState) { s.collection = wait })
 	if warn {
-		c.recorder.Eventf(o.job, corev1.EventTypeWarning, controller.EventGarbageCollectionDelayed,
+		c.recorder.Eventf(o.job, corev1.EventTypeWarning, trainjob.EventGarbageCollectionDelayed,
 			"The pods of Job %q should have stopped a minute ago, but the Kubernetes garbage collector has not deleted them. %s",
 			job.Name, collectionHint(o.jobSet))
 	}

@@ -40,7 +40,7 @@ func (c *Controller) addGate(ctx context.Context, job *trainer.TrainJob, objects
 
 	// Do not wait for a quota. The snapshots of waiting TrainJobs can fill it.
 	if controller.ExceededQuota(err) {
-		c.recorder.Eventf(job, corev1.EventTypeWarning, controller.EventQuotaExceeded,
+		c.recorder.Eventf(job, corev1.EventTypeWarning, trainjob.EventQuotaExceeded,
 			"In this attempt, replicated job %q can start before the controller has confirmed that training has finished: %v", steps[0], err)
 		return nil
 	}

@@ -16,9 +16,9 @@ import (
 	trainerclientset "github.com/trainjob/controller/generated/clientset/versioned"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/informerutil"
 )
 
 // Controller watches TrainJobs, and enqueues those that have finished and have a TTL. A worker
@@ -57,7 +57,7 @@ func NewController(config controller.Config) *Controller {
 // have synced.
 func (c *Controller) Run(ctx context.Context, workers int) {
 	// Only the leader calls Run, so the queue of a standby replica stays empty.
-	informers.OnChange(ctx, c.trainJobInformer, c.enqueueTrainJob)
+	informerutil.OnChange(ctx, c.trainJobInformer, c.enqueueTrainJob)
 
 	c.queue.Run(ctx, workers)
 }
@@ -105,9 +105,9 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 		return 0, fmt.Errorf("failed to delete TrainJob: %w", controller.WrapConflict(err))
 	}
 
-	klog.FromContext(ctx).Info("Deleted TrainJob", "reason", controller.EventTTLExpired)
+	klog.FromContext(ctx).Info("Deleted TrainJob", "reason", trainjob.EventTTLExpired)
 	c.metrics.TTLEnforced(c.clock.Since(expiry))
-	c.recorder.Eventf(job, corev1.EventTypeNormal, controller.EventTTLExpired,
+	c.recorder.Eventf(job, corev1.EventTypeNormal, trainjob.EventTTLExpired,
 		"Deleted the TrainJob %d seconds (ttlSecondsAfterFinished) after it finished",
 		*trainjob.Limits(job).TTLSecondsAfterFinished)
 

@@ -1,3 +1,3 @@
-// Package shell finds the inline script in a container's command, as in bash -c SCRIPT, and keeps a
-// final tee from hiding its failure. The script is untrusted.
+// Package shell quotes command lines, and finds the inline script in a container's command, as in
+// bash -c SCRIPT. The script is untrusted.
 package shell

@@ -1,27 +1,15 @@
 package shell
 
 import (
-	"errors"
-	"io"
 	"path"
-	"runtime"
+	"regexp"
 	"slices"
 	"strings"
-
-	"mvdan.cc/sh/v3/syntax"
 )
 
-const (
-	// MaxArgumentBytes is Linux's limit for one argument: 128 KiB, less the final null byte. A container
-	// with a longer one cannot start. See MAX_ARG_STRLEN in https://man7.org/linux/man-pages/man2/execve.2.html.
-	MaxArgumentBytes = 128<<10 - 1
-	// maxStackFrames and maxTreeDepth limit the nesting of a script. The parser and syntax.Walk are
-	// recursive, and a process cannot recover from a stack overflow.
-	maxStackFrames = 2000
-	maxTreeDepth   = 500
-)
-
-var errTooComplex = errors.New("the script is too long or too deeply nested")
+// MaxArgumentBytes is Linux's limit for one argument: 128 KiB, less the final null byte. A container
+// with a longer one cannot start. See MAX_ARG_STRLEN in https://man7.org/linux/man-pages/man2/execve.2.html.
+const MaxArgumentBytes = 128<<10 - 1
 
 // IsShell reports whether an executable is a POSIX shell.
 func IsShell(executable string) bool {
@@ -49,17 +37,9 @@ func Script(args []string) string {
 // ScriptIndex returns the index of the inline script in a command line, or 0 if it has none. Any
 // program, such as mpirun, can precede the shell.
 func ScriptIndex(args []string) int {
-	_, index := findScript(args)
-	return index
-}
-
-// findScript returns the base name of the first shell in a command line, and the index of its inline
-// script. Wrappers such as env and mpirun can precede the shell. The index is 0 if there is no such
-// script.
-func findScript(args []string) (shell string, index int) {
 	start := slices.IndexFunc(args, IsShell)
 	if start < 0 {
-		return "", 0
+		return 0
 	}
 
 	isInline := false
@@ -72,131 +52,32 @@ func findScript(args []string) (shell string, index int) {
 				i++ // Skip the name of the option, as in -eo pipefail.
 			}
 		case isInline:
-			return path.Base(args[start]), i
+			return i
 		default:
-			return "", 0 // The shell runs a file.
+			return 0 // The shell runs a file.
 		}
 	}
 
-	return "", 0
+	return 0
 }
-
-// unescape returns an argument as the kubelet passes it on, except for references such as $(NAME),
-// which also parse as commands.
-func unescape(arg string) string { return strings.ReplaceAll(arg, "$$", "$") }
 
 // ArgumentBytes returns the length of a container's argument once the kubelet has unescaped it. A
 // reference such as $(NAME) counts as it is written.
 func ArgumentBytes(arg string) int { return len(arg) - strings.Count(arg, "$$") }
 
-// parse parses a bash script.
-func parse(script string) (*syntax.File, error) {
-	if len(script) > MaxArgumentBytes {
-		return nil, errTooComplex
-	}
-	file, err := syntax.NewParser().Parse(shallowReader{Reader: strings.NewReader(script)}, "")
-	if err != nil {
-		return nil, err
-	}
+var plainWordRegexp = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-	// The parser reads a long chain such as a && b && c in a loop, but its tree is as deep as it is long.
-	depth := 0
-	syntax.Walk(file, func(node syntax.Node) bool {
-		switch {
-		case node == nil:
-			depth--
-		case depth == maxTreeDepth:
-			err = errTooComplex
-			return false
-		default:
-			depth++
-		}
-		return true
-	})
+// IsPlainWord reports whether a word needs no quotes.
+func IsPlainWord(word string) bool { return plainWordRegexp.MatchString(word) }
 
-	return file, err
-}
-
-// shallowReader fails once the parser, which reads a kilobyte at a time, has recursed too deeply.
-type shallowReader struct{ io.Reader }
-
-func (r shallowReader) Read(buffer []byte) (int, error) {
-	if runtime.Callers(maxStackFrames, make([]uintptr, 1)) > 0 {
-		return 0, errTooComplex
-	}
-
-	return r.Reader.Read(buffer)
-}
-
-// findAll returns the nodes of one type in a tree, including its root.
-func findAll[T syntax.Node](root syntax.Node) []T {
-	var found []T
-	for node := range syntax.Preorder(root) {
-		if typed, ok := node.(T); ok {
-			found = append(found, typed)
+// Quote formats a command line for a POSIX shell.
+func Quote(args []string) string {
+	words := slices.Clone(args)
+	for i, word := range words {
+		if !IsPlainWord(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
 	}
 
-	return found
-}
-
-// findOutermost returns the matching statements that are not part of another one, so that a search in
-// all of them takes linear time.
-func findOutermost(file *syntax.File, matches func(*syntax.Stmt) bool) []*syntax.Stmt {
-	var found []*syntax.Stmt
-	syntax.Walk(file, func(node syntax.Node) bool {
-		if statement, ok := node.(*syntax.Stmt); ok && matches(statement) {
-			found = append(found, statement)
-			return false
-		}
-		return true
-	})
-
-	return found
-}
-
-func isFunction(statement *syntax.Stmt) bool {
-	_, ok := statement.Cmd.(*syntax.FuncDecl)
-	return ok
-}
-
-// words returns the program and the arguments of a command without their quotes. It omits the parts
-// that depend on an expansion.
-func words(call *syntax.CallExpr) []string {
-	texts := make([]string, len(call.Args))
-	for i, word := range call.Args {
-		texts[i] = literal(word.Parts)
-	}
-
-	return texts
-}
-
-func literal(parts []syntax.WordPart) string {
-	var text strings.Builder
-	for _, part := range parts {
-		switch part := part.(type) {
-		case *syntax.Lit:
-			text.WriteString(part.Value)
-		case *syntax.SglQuoted:
-			text.WriteString(part.Value)
-		case *syntax.DblQuoted:
-			text.WriteString(literal(part.Parts))
-		}
-	}
-
-	return text.String()
-}
-
-// program returns the base name of the program that a command runs, or "" for an assignment.
-func program(call *syntax.CallExpr) string {
-	if len(call.Args) == 0 {
-		return ""
-	}
-
-	return path.Base(literal(call.Args[0].Parts))
-}
-
-// mentions reports whether a command runs one of the programs, or passes it to a wrapper such as env.
-func mentions(call *syntax.CallExpr, programs ...string) bool {
-	return slices.ContainsFunc(words(call), func(word string) bool { return slices.Contains(programs, path.Base(word)) })
+	return strings.Join(words, " ")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
@@ -108,7 +109,7 @@ func TestHistoryOutage(t *testing.T) {
 	env.WaitForAttempt(t, namespace, "restarted", 2)
 	env.WaitForDeleted(t, namespace, "deleted")
 	for _, name := range []string{"completed", "failed", "unseen"} {
-		env.WaitForEvent(t, namespace, name, timeline.EventTTLExpired)
+		env.WaitForEvent(t, namespace, name, trainjob.EventTTLExpired)
 		env.WaitForDeleted(t, namespace, name)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {

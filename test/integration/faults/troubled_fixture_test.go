@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
@@ -408,7 +408,7 @@ func (f troubledFixture) removeFromSchema(paths ...string) (restore func()) {
 // expectCRDMismatch checks the event, and the series that the alert TrainJobAPIWritesRejected reads.
 func (f troubledFixture) expectCRDMismatch() {
 	f.t.Helper()
-	f.waitForWarning(controller.EventCRDMismatch, "CRD lacks status fields")
+	f.waitForWarning(trainjob.EventCRDMismatch, "CRD lacks status fields")
 
 	rejected := map[string]string{"resource": "trainjobs/status", "code": "422"}
 	if harness.MetricValue(f.Controller.Metrics(f.t), "trainjob_controller_api_writes_total", rejected) == 0 {
@@ -425,7 +425,7 @@ func (f troubledFixture) expectCRDMismatch() {
 // happened no sooner than the given time.
 func (f troubledFixture) expectCollectorWarning(deleted time.Time) {
 	f.t.Helper()
-	event := f.waitForWarning(controller.EventGarbageCollectionDelayed, "garbage collector")
+	event := f.waitForWarning(trainjob.EventGarbageCollectionDelayed, "garbage collector")
 	f.expectNotBefore(deleted.Add(time.Minute))
 	if event.Count != 1 || len(f.trainingPods()) == 0 {
 		f.t.Errorf("got %d warnings and %d running pods, want one warning about pods that run", event.Count, len(f.trainingPods()))

@@ -6,7 +6,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
@@ -55,7 +54,7 @@ func TestPipelineStartsWithFullQuota(t *testing.T) {
 	env.PatchTrainJob(t, f.namespace, jobName, harness.ResumePatch)
 
 	_, ranks := f.waitForAttempt(1)
-	f.waitForWarning(controller.EventQuotaExceeded, `"upload" can start before the controller has confirmed`)
+	f.waitForWarning(trainjob.EventQuotaExceeded, `"upload" can start before the controller has confirmed`)
 	if f.isUploadHeld() {
 		t.Error("got an upload that waits for a gate, want none without its ConfigMap")
 	}

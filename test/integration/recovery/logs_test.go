@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
@@ -107,7 +107,7 @@ func TestSavedLogs(t *testing.T) {
 
 		f.abortWithLog(1, hostileLog)
 
-		f.waitForWarning(controller.EventLogNotSaved, "exceeded quota")
+		f.waitForWarning(trainjob.EventLogNotSaved, "exceeded quota")
 	})
 
 	run("another ConfigMap has the name", func(t *testing.T, f fixture) {
@@ -118,7 +118,7 @@ func TestSavedLogs(t *testing.T) {
 
 		f.abortWithLog(1, hostileLog)
 
-		f.waitForWarning(controller.EventLogNotSaved, "does not belong to this TrainJob")
+		f.waitForWarning(trainjob.EventLogNotSaved, "does not belong to this TrainJob")
 		after, err := configMaps.Get(t.Context(), foreign.Name, metav1.GetOptions{})
 		harness.Must(t, err)
 		if after.ResourceVersion != before.ResourceVersion {

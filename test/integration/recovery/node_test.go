@@ -14,7 +14,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/harness"
 	"github.com/trainjob/controller/test/util/podstatus"
 )
@@ -166,8 +166,8 @@ func TestNodeRejectsEveryPod(t *testing.T) {
 
 	t.Log("The runtime's preference outweighs the avoidance, so the second fault excludes the node")
 	_, pods := f.waitForAttempt(3)
-	f.waitForWarning(controller.EventNodeAvoided, faulty)
-	f.waitForWarning(controller.EventNodeExcluded, faulty)
+	f.waitForWarning(trainjob.EventNodeAvoided, faulty)
+	f.waitForWarning(trainjob.EventNodeExcluded, faulty)
 	if harness.MetricValue(env.Controller.Metrics(t), "trainjob_controller_node_faults_total", map[string]string{"node": faulty}) == 0 {
 		t.Errorf("the metrics do not report a fault of node %s", faulty)
 	}

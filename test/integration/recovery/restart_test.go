@@ -16,7 +16,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/harness"
 	"github.com/trainjob/controller/test/util/podstatus"
 )
@@ -324,7 +324,7 @@ func TestRestartWithFinalizer(t *testing.T) {
 
 	status, _ := f.waitForAttempt(2)
 	expectFailure(t, status, trainer.CategoryError, trainer.FailureError, crashed)
-	f.waitForWarning(controller.EventRestarted, describePod(crashed))
+	f.waitForWarning(trainjob.EventRestarted, describePod(crashed))
 	expectCounts(t, f.complete(), 1, 1)
 }
 

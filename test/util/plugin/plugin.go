@@ -18,7 +18,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/trainjob/controller/pkg/cli"
-	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/util/shell"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
@@ -111,7 +111,7 @@ func (c *Command) Output() string { return c.combined.String() }
 
 // Transcript returns the command line and its output so far.
 func (c *Command) Transcript() string {
-	return "$ kubectl trainjob " + launch.Quote(c.args) + "\n" + c.Output()
+	return "$ kubectl trainjob " + shell.Quote(c.args) + "\n" + c.Output()
 }
 
 // WaitFor waits until the output contains all texts.

@@ -1,4 +1,4 @@
-package shell
+package pipefail
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/trainjob/controller/pkg/util/shell"
 )
 
 // runInContainer runs a command line as the kubelet passes it on, and returns its exit code and output.
@@ -91,7 +93,7 @@ func TestAddPipefail(t *testing.T) {
 	} {
 		t.Run(script, func(t *testing.T) {
 			args := []string{"bash", "-c", script}
-			changed := AddPipefail(args)
+			changed := Add(args)
 			if args[2] != script {
 				t.Fatal("The argument was modified")
 			}
@@ -103,8 +105,8 @@ func TestAddPipefail(t *testing.T) {
 			if code, _ := runInContainer(t, changed, "TRAINJOB_IGNORE_ERRORS=true"); code != originalCode {
 				t.Errorf("Got exit code %d with the opt-out, want %d", code, originalCode)
 			}
-			if HasPipefail(changed) == slices.Equal(args, changed) {
-				t.Errorf("Got HasPipefail %t for %q", HasPipefail(changed), changed)
+			if IsAdded(changed) == slices.Equal(args, changed) {
+				t.Errorf("Got IsAdded %t for %q", IsAdded(changed), changed)
 			}
 		})
 	}
@@ -124,8 +126,8 @@ func TestPipefailStaysInPipeline(t *testing.T) {
 		"export SHELLOPTS; bash run.sh | tee log": nil,
 		"bash run.sh | tee log":                   {"SHELLOPTS=braceexpand"},
 	} {
-		args := AddPipefail([]string{"bash", "-c", setUp + script})
-		if code, output := runInContainer(t, args, env...); code != 0 || output != "trained\n" || !HasPipefail(args) {
+		args := Add([]string{"bash", "-c", setUp + script})
+		if code, output := runInContainer(t, args, env...); code != 0 || output != "trained\n" || !IsAdded(args) {
 			t.Errorf("Got exit code %d and output %q from %q, want a changed script that succeeds", code, output, args)
 		}
 	}
@@ -137,43 +139,27 @@ func TestPipefailInLoginShell(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	args := AddPipefail([]string{"bash", "--noprofile", "-lec", "true | tee log"})
-	if code, _ := runInContainer(t, args, "HOME="+home); code != 0 || !HasPipefail(args) {
+	args := Add([]string{"bash", "--noprofile", "-lec", "true | tee log"})
+	if code, _ := runInContainer(t, args, "HOME="+home); code != 0 || !IsAdded(args) {
 		t.Errorf("Got exit code %d from %q, want a changed script that succeeds", code, args)
 	}
 }
 
 func TestLongestScriptStarts(t *testing.T) {
 	const end = "\nfalse | tee log"
-	const longestChanged = MaxArgumentBytes - len(pipefail)
+	const longestChanged = shell.MaxArgumentBytes - len(suffix)
 
-	for length, want := range map[int]int{longestChanged: 1, longestChanged + 1: 0, MaxArgumentBytes: 0} {
+	for length, want := range map[int]int{longestChanged: 1, longestChanged + 1: 0, shell.MaxArgumentBytes: 0} {
 		script := "#$$" + strings.Repeat("x", length-len("#$"+end)) + end
-		if code, _ := runInContainer(t, AddPipefail([]string{"bash", "-c", script})); code != want {
+		if code, _ := runInContainer(t, Add([]string{"bash", "-c", script})); code != want {
 			t.Errorf("Got exit code %d for %d bytes, want %d", code, length, want)
 		}
 	}
 }
 
 func TestHasPipefailOfEarlierRelease(t *testing.T) {
-	if !HasPipefail([]string{"bash", "-c", `cd src && { [ "${TRAINJOB_IGNORE_ERRORS-}" = true ] || set -o pipefail; } && train | tee log`}) {
+	if !IsAdded([]string{"bash", "-c", `cd src && { [ "${TRAINJOB_IGNORE_ERRORS-}" = true ] || set -o pipefail; } && train | tee log`}) {
 		t.Error("Got false, want true")
-	}
-}
-
-func TestScript(t *testing.T) {
-	for command, want := range map[string]string{
-		"ash -c train":                        "train",
-		"bash -o errexit -c train name":       "train",
-		"/usr/bin/env -i A=b bash -lc train":  "train",
-		"env python a.py --run bash -c train": "",
-		"mpirun bash -c train":                "",
-		"bash train":                          "",
-		"":                                    "",
-	} {
-		if got := Script(strings.Fields(command)); got != want {
-			t.Errorf("Got %q for %q, want %q", got, command, want)
-		}
 	}
 }
 
@@ -187,7 +173,7 @@ func TestAddPipefailFindsScript(t *testing.T) {
 		"sh -c":                                false,
 		"python -c":                            false,
 	} {
-		if got := HasPipefail(AddPipefail(append(strings.Fields(command), "train | tee log"))); got != want {
+		if got := IsAdded(Add(append(strings.Fields(command), "train | tee log"))); got != want {
 			t.Errorf("Got %t for %q, want %t", got, command, want)
 		}
 	}
@@ -201,7 +187,7 @@ func TestDeepNesting(t *testing.T) {
 		}
 
 		// The parser's own limit of 10,000 levels can apply first.
-		if _, err := parse(strings.Repeat(unit, (MaxArgumentBytes-len(end))/len(unit)) + end); err == nil {
+		if _, err := parse(strings.Repeat(unit, (shell.MaxArgumentBytes-len(end))/len(unit)) + end); err == nil {
 			t.Errorf("Got no error for the longest repetition of %q", unit)
 		}
 	}
@@ -212,7 +198,7 @@ func FuzzAddPipefail(f *testing.F) {
 	f.Add("f() { a; }; if b; then c; fi; f |& tee")
 	f.Fuzz(func(t *testing.T, script string) {
 		args := []string{"bash", "-c", script}
-		if changed := AddPipefail(args)[2]; changed != script && changed != script+pipefail {
+		if changed := Add(args)[2]; changed != script && changed != script+suffix {
 			t.Errorf("Got %q, want only a suffix", changed)
 		}
 	})

@@ -1,4 +1,5 @@
-package shell
+// Package pipefail keeps a final tee in a container's inline script from hiding a failure. The script is untrusted.
+package pipefail
 
 import (
 	"path"
@@ -9,29 +10,31 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/shell"
 )
 
-// pipefail follows a script, and has the effect of that option on the last pipeline alone. The option
+// suffix follows a script, and has the effect of pipefail on the last pipeline alone. The option
 // itself would also reach sourced files, eval, traps and, if SHELLOPTS is exported, other scripts.
 //
 // The shell tests the environment variable, because its value can come from a Secret or from the
 // image. Outside a subshell, exit would make a login shell run ~/.bash_logout. The && keeps an
 // ERR trap from running.
-const pipefail = "\n\n" + `(set -- "$?" "${PIPESTATUS[0]}"; ` +
+const suffix = "\n\n" + `(set -- "$?" "${PIPESTATUS[0]}"; ` +
 	`[ "$1" != 0 ] || [ "${` + trainer.EnvIgnoreErrors + `-}" = true ] || shift; exit "$1") && :`
 
-// legacyPipefail precedes the pipeline in the pods of earlier releases.
-const legacyPipefail = `{ [ "${` + trainer.EnvIgnoreErrors + `-}" = true ] || set -o pipefail; } && `
+// legacyPrefix precedes the pipeline in the pods of earlier releases.
+const legacyPrefix = `{ [ "${` + trainer.EnvIgnoreErrors + `-}" = true ] || set -o pipefail; } && `
 
-// AddPipefail returns a container's command line in which an inline bash script that ends in
+// Add returns a container's command line in which an inline bash script that ends in
 // PROGRAM | tee FILE exits with the code of that program. It returns any other command line
 // unchanged, as it does a script that would become too long to start. It never modifies args.
 //
 // No other pipeline is affected, because a healthy one can contain a failure: grep finds nothing,
 // or yes loses its reader.
-func AddPipefail(args []string) []string {
-	shell, index := findScript(args)
-	if shell != "bash" || !strings.Contains(args[index], "tee") {
+func Add(args []string) []string {
+	index := shell.ScriptIndex(args)
+	isBash := index > 0 && path.Base(args[slices.IndexFunc(args, shell.IsShell)]) == "bash"
+	if !isBash || !strings.Contains(args[index], "tee") {
 		return args
 	}
 	// The script's author has made a choice.
@@ -47,8 +50,8 @@ func AddPipefail(args []string) []string {
 		return args
 	}
 
-	changed := closeHereDocument(args[index], file) + pipefail
-	if ArgumentBytes(changed) > MaxArgumentBytes {
+	changed := closeHereDocument(args[index], file) + suffix
+	if shell.ArgumentBytes(changed) > shell.MaxArgumentBytes {
 		return args
 	}
 
@@ -72,19 +75,19 @@ func closeHereDocument(script string, file *syntax.File) string {
 	return script
 }
 
-// WithoutPipefail returns a copy of a command line as it was before AddPipefail.
-func WithoutPipefail(args []string) []string {
+// Remove returns a copy of a command line as it was before Add.
+func Remove(args []string) []string {
 	original := slices.Clone(args)
 	for i, arg := range args {
-		original[i] = strings.TrimSuffix(arg, pipefail)
+		original[i] = strings.TrimSuffix(arg, suffix)
 	}
 
 	return original
 }
 
-// HasPipefail reports whether AddPipefail has changed a command line. It does not parse the script.
-func HasPipefail(args []string) bool {
-	return contains(args, pipefail) || contains(args, legacyPipefail)
+// IsAdded reports whether Add has changed a command line. It does not parse the script.
+func IsAdded(args []string) bool {
+	return contains(args, suffix) || contains(args, legacyPrefix)
 }
 
 func contains(args []string, text string) bool {

@@ -1,4 +1,5 @@
-package controller
+// Package fairqueue provides a work queue that is fair to namespaces.
+package fairqueue
 
 import (
 	"slices"
@@ -10,16 +11,19 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// FairQueue is a rate-limited work queue that serves namespaces round-robin, and prevents a single
+// MinBackoff is the delay before the first retry of a key.
+const MinBackoff = 100 * time.Millisecond
+
+// Queue is a rate-limited work queue that serves namespaces round-robin, and prevents a single
 // namespace from using all workers.
-type FairQueue struct {
+type Queue struct {
 	workqueue.TypedRateLimitingInterface[cache.ObjectName]
 	namespaces *roundRobin
 }
 
-// NewFairQueue returns a queue that retries each key with exponential backoff, up to maxDelay. It
+// New returns a queue that retries each key with exponential backoff, up to maxDelay. It
 // returns no keys until SetWorkers is called.
-func NewFairQueue(name string, clock clock.WithTicker, maxDelay time.Duration) *FairQueue {
+func New(name string, clock clock.WithTicker, maxDelay time.Duration) *Queue {
 	namespaces := &roundRobin{
 		keys:   map[string][]cache.ObjectName{},
 		active: map[string]int{},
@@ -39,19 +43,26 @@ func NewFairQueue(name string, clock clock.WithTicker, maxDelay time.Duration) *
 
 	// The default rate limiter adds a token bucket shared by all keys, so one tenant's
 	// failing TrainJobs would delay retries for all other tenants.
-	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](minBackoff, maxDelay)
+	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](MinBackoff, maxDelay)
 	config := workqueue.TypedRateLimitingQueueConfig[cache.ObjectName]{DelayingQueue: delaying}
-	return &FairQueue{
+	return &Queue{
 		TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(backoff, config),
 		namespaces:                 namespaces,
 	}
 }
 
 // SetWorkers specifies the number of workers. Call it before they start.
-func (q *FairQueue) SetWorkers(workers int) { q.namespaces.setLimit(max(1, workers-1)) }
+func (q *Queue) SetWorkers(workers int) { q.SetNamespaceLimit(max(1, workers-1)) }
+
+// SetNamespaceLimit specifies how many workers one namespace can use. SetWorkers allows all but one.
+func (q *Queue) SetNamespaceLimit(limit int) {
+	q.namespaces.mu.Lock()
+	defer q.namespaces.mu.Unlock()
+	q.namespaces.limit = limit
+}
 
 // Done marks a key as processed.
-func (q *FairQueue) Done(key cache.ObjectName) {
+func (q *Queue) Done(key cache.ObjectName) {
 	q.namespaces.done(key)
 	q.TypedRateLimitingInterface.Done(key)
 }
@@ -68,12 +79,6 @@ type roundRobin struct {
 	// active counts the keys being processed in each namespace, up to limit.
 	active map[string]int
 	limit  int
-}
-
-func (r *roundRobin) setLimit(limit int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.limit = limit
 }
 
 func (r *roundRobin) belowLimit(namespace string) bool { return r.active[namespace] < r.limit }

@@ -2,6 +2,7 @@ package undecodable
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,9 +14,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
+	"github.com/trainjob/controller/pkg/util/informerutil"
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
@@ -126,4 +130,26 @@ func setPlaceholder(data []byte, obj runtime.Object, cause error) error {
 	}
 
 	return nil
+}
+
+// Report logs each object that cannot be decoded, and passes it to report. It does so
+// again only if the error changes.
+func Report(ctx context.Context, informer cache.SharedIndexInformer, report func(metav1.Object, error)) {
+	logger := klog.FromContext(ctx)
+	onAdd := func(obj metav1.Object) {
+		if err := Err(obj); err != nil {
+			logger.Error(err, "Ignoring object that cannot be decoded", "object", klog.KObj(obj))
+			report(obj, err)
+		}
+	}
+
+	informerutil.AddHandler(ctx, informer, cache.TypedResourceEventHandlerFuncs[metav1.Object]{
+		AddFunc: onAdd,
+		UpdateFunc: func(old, obj metav1.Object) {
+			sameError := old.GetAnnotations()[Annotation] == obj.GetAnnotations()[Annotation]
+			if !sameError || old.GetUID() != obj.GetUID() {
+				onAdd(obj)
+			}
+		},
+	})
 }

@@ -1,0 +1,32 @@
+package trainjob
+
+// Reasons of the controller's events. Status reasons are also used as event reasons.
+const (
+	EventCRDMismatch              = "CRDMismatch"
+	EventCompleted                = "Completed"
+	EventFailed                   = "Failed"
+	EventGarbageCollectionDelayed = "GarbageCollectionDelayed"
+	EventJobSetCreated            = "JobSetCreated"
+	EventJobSetRecreated          = "JobSetRecreated"
+	EventLogNotSaved              = "LogNotSaved"
+	EventMetricsOmitted           = "MetricsOmitted"
+	EventNodeAvoided              = "NodeAvoided"
+	EventNodeExcluded             = "NodeExcluded"
+	EventPatchNotApplied          = "PatchNotApplied"
+	EventPodWatchDelayed          = "PodWatchDelayed"
+	EventPreempted                = "Preempted"
+	EventQueueLabelMisplaced      = "QueueLabelMisplaced"
+	EventQuotaExceeded            = "QuotaExceeded"
+	EventRestarted                = "Restarted"
+	EventResumed                  = "Resumed"
+	EventRuntimeSnapshotReplaced  = "RuntimeSnapshotReplaced"
+	EventScaled                   = "Scaled"
+	EventScalingRejected          = "ScalingRejected"
+	EventStallCleared             = "StallCleared"
+	EventStalled                  = "Stalled"
+	EventStatusUpdateFailed       = "StatusUpdateFailed"
+	EventTTLExpired               = "TTLExpired"
+	EventUndecodable              = "Undecodable"
+	EventValidationWarning        = "ValidationWarning"
+	EventWorkerHookInvalid        = "WorkerHookInvalid"
+)
