@@ -9,6 +9,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // MayBeRunning reports whether the record of a pod lacks its end.
@@ -30,7 +31,7 @@ const (
 func (r *Record) scalingTimes() []time.Time {
 	var times []time.Time
 	for _, e := range timeline.Occurrences(r.TrainJob, r.Events) {
-		if e.Reason == timeline.EventScaled {
+		if e.Reason == trainjob.EventScaled {
 			times = append(times, e.Time)
 		}
 	}

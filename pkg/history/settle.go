@@ -41,7 +41,7 @@ func (r *Record) Settle() {
 	}
 
 	for _, e := range timeline.Occurrences(r.TrainJob, r.Events) {
-		if e.Reason == timeline.EventTTLExpired && r.DeletionReason == DeletionReasonUnknown && !r.Finished.IsZero() {
+		if e.Reason == trainjob.EventTTLExpired && r.DeletionReason == DeletionReasonUnknown && !r.Finished.IsZero() {
 			r.DeletionReason = DeletionReasonTTLExpired
 			if e.Time.Before(r.Deleted) {
 				r.Deleted = trainjob.LatestTime(e.Time, r.Finished)

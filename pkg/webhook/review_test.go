@@ -27,7 +27,7 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
-	"github.com/trainjob/controller/pkg/util/undecodable"
+	"github.com/trainjob/controller/pkg/undecodable"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/fakes"
 	_ "github.com/trainjob/controller/test/util/testlog" // Keeps the logs out of the output.

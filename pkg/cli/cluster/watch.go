@@ -21,7 +21,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/undecodable"
+	"github.com/trainjob/controller/pkg/undecodable"
 )
 
 // listWatcher is a client for a resource whose list type is L.

@@ -17,7 +17,6 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -135,7 +134,7 @@ func (w *world) startPods() {
 		w.jobSet.UID += types.UID(attempt)
 		w.jobSet.Labels[trainer.LabelAttempt] = attempt
 		w.publish(w.jobSet, watch.Added)
-		w.event(controller.EventJobSetCreated)
+		w.event(trainjob.EventJobSetCreated)
 	}
 
 	for index := range 2 {
@@ -204,7 +203,7 @@ func (w *world) suspend() {
 
 func (w *world) resume() {
 	w.job.Status.ResumeTime = w.stamp()
-	w.event(controller.EventResumed)
+	w.event(trainjob.EventResumed)
 	w.start()
 }
 
@@ -220,7 +219,7 @@ func (w *world) restart() {
 	w.crash()
 	w.job.Status.Restarts++
 	w.setState(trainer.TrainJobPending, trainer.ReasonRestarting)
-	w.event(controller.EventRestarted)
+	w.event(trainjob.EventRestarted)
 	w.deleteJobSet()
 	w.stopPods()
 	w.start()
@@ -231,13 +230,13 @@ func (w *world) fail() {
 	w.exitPods()
 	w.job.Status.State = trainer.TrainJobRunning // The controller does not count a final failure as a restart.
 	w.setState(trainer.TrainJobFailed, "FailedJobs")
-	w.event(controller.EventFailed)
+	w.event(trainjob.EventFailed)
 }
 
 func (w *world) complete() {
 	w.exitPods()
 	w.setState(trainer.TrainJobComplete, "AllJobsCompleted")
-	w.event(controller.EventCompleted)
+	w.event(trainjob.EventCompleted)
 }
 
 func (w *world) delete() {
@@ -245,7 +244,7 @@ func (w *world) delete() {
 	w.isGone = true
 	w.publish(w.job, watch.Deleted)
 	if trainjob.IsFinished(w.job) {
-		w.event(controller.EventTTLExpired)
+		w.event(trainjob.EventTTLExpired)
 	}
 	w.deleteJobSet()
 	w.stopPods()

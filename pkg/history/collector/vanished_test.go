@@ -17,9 +17,9 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -121,7 +121,7 @@ func TestForgedOutcome(t *testing.T) {
 			f.mustFlush()
 
 			f = f.restart()
-			e := builders.Event(trainer.TrainJobKind, tc.job, controller.EventCompleted, "Done", builders.Time(50))
+			e := builders.Event(trainer.TrainJobKind, tc.job, trainjob.EventCompleted, "Done", builders.Time(50))
 			tc.edit(f, e)
 			f.finishStartup(e)
 			if got := f.flushAndGetRecord(tc.job.UID); got.State != tc.want || got.RunSeconds > 100 || got.Runtime == "" {
@@ -134,7 +134,7 @@ func TestForgedOutcome(t *testing.T) {
 func TestForgedEventDoesNotClaimARecord(t *testing.T) {
 	f := newFixture(t)
 	job := builders.TrainJob("a")
-	e := builders.Event(trainer.TrainJobKind, job, controller.EventCompleted, "forged", builders.Time(50))
+	e := builders.Event(trainer.TrainJobKind, job, trainjob.EventCompleted, "forged", builders.Time(50))
 	e.Namespace = "other"
 	f.finishStartup(e)
 
@@ -251,7 +251,7 @@ func TestTrainJobVanishesAfterRestarts(t *testing.T) {
 	job, _ := startRunningJob(f)
 
 	var events []*corev1.Event
-	for i, reason := range []string{controller.EventRestarted, controller.EventJobSetCreated, controller.EventCompleted} {
+	for i, reason := range []string{trainjob.EventRestarted, trainjob.EventJobSetCreated, trainjob.EventCompleted} {
 		e := builders.Event(trainer.TrainJobKind, job, reason, reason, builders.Time(70+100*i))
 		e.Name = reason
 		e.UID = types.UID(reason)

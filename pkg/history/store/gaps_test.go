@@ -9,6 +9,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -65,7 +66,7 @@ func TestMigrationSettlesOldRecords(t *testing.T) {
 		s := openStore(t, database)
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
 		job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *job.Status.LastTransitionTime}
-		event := builders.Event(trainer.TrainJobKind, job, timeline.EventFailed, "OOMKilled", builders.Time(50))
+		event := builders.Event(trainer.TrainJobKind, job, trainjob.EventFailed, "OOMKilled", builders.Time(50))
 		change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), Events: []corev1.Event{*event}}
 		change.Summary.MarkDeleted(builders.Time(100), history.DeletionReasonUnknown)
 		mustWrite(t, s, change)

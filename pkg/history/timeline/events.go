@@ -8,15 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
-)
-
-// Reasons of the controller's events that the history interprets.
-const (
-	EventCompleted  = "Completed"
-	EventFailed     = "Failed"
-	EventScaled     = "Scaled"
-	EventTTLExpired = "TTLExpired"
 )
 
 // Occurrence is one time at which an event was recorded.
@@ -48,9 +41,9 @@ func Occurrences(job *trainer.TrainJob, events []corev1.Event) []Occurrence {
 func FinalEvent(job *trainer.TrainJob, events []corev1.Event) (_ Transition, found bool) {
 	for _, e := range Occurrences(job, events) {
 		switch e.Reason {
-		case EventCompleted:
+		case trainjob.EventCompleted:
 			return Transition{Time: e.Time, State: trainer.TrainJobComplete}, true
-		case EventFailed:
+		case trainjob.EventFailed:
 			return Transition{Time: e.Time, State: trainer.TrainJobFailed, Message: e.Message}, true
 		case trainer.ReasonDeadlineExceeded, trainer.ReasonTrainingRuntimeNotSupported:
 			return Transition{Time: e.Time, State: trainer.TrainJobFailed, Reason: e.Reason, Message: e.Message}, true

@@ -13,12 +13,13 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
 func TestPageMarksIncompleteValues(t *testing.T) {
 	for reason, wants := range map[string][]string{
-		timeline.EventCompleted: {"<h2>Complete</h2>", "taken from the TrainJob's final event", "Unobserved for 20s"},
+		trainjob.EventCompleted: {"<h2>Complete</h2>", "taken from the TrainJob's final event", "Unobserved for 20s"},
 		"Unrelated":             {"Outcome unknown", "Unobserved for 1m 10s"},
 	} {
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
@@ -106,7 +107,7 @@ func TestLastFailureOfAVanishedTrainJob(t *testing.T) {
 	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
 	job.Status.Restarts = 1
 	job.Status.LastFailure = &trainer.Failure{Reason: "Error", Message: "KeyError: 3", Attempt: 1}
-	event := builders.Event(trainer.TrainJobKind, job, timeline.EventFailed, "OOMKilled (pod 1)", builders.Time(50))
+	event := builders.Event(trainer.TrainJobKind, job, trainjob.EventFailed, "OOMKilled (pod 1)", builders.Time(50))
 	change := history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), Events: []corev1.Event{*event}}
 	change.Summary.MarkDeleted(builders.Time(100), history.DeletionReasonUnknown)
 	s := newTestServer(t, change)

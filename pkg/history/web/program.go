@@ -7,9 +7,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/util/shell"
 )
 
 // program describes what a TrainJob runs. A field is empty if the record does not have it.
@@ -41,6 +41,6 @@ func getProgram(record *history.Record) program {
 	return program{
 		Image: cmp.Or(ptr.Deref(overrides.Image, ""), container.Image),
 		// With "kubectl trainjob run", the container runs a launcher, and an annotation has the user's command.
-		Command: cmp.Or(inspect.GetSource(record.TrainJob).Command, launch.Quote(slices.Concat(container.Command, container.Args))),
+		Command: cmp.Or(inspect.GetSource(record.TrainJob).Command, shell.Quote(slices.Concat(container.Command, container.Args))),
 	}
 }

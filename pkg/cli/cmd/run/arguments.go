@@ -13,6 +13,7 @@ import (
 	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/shell"
 )
 
 // argumentEnvPrefix starts the names of the environment variables that hold the credentials of a
@@ -116,8 +117,8 @@ func quoteMasked(args []string) string {
 	for i, word := range words {
 		// The parentheses of the placeholder are no reason for quotes.
 		plain := strings.ReplaceAll(word, redact.MaskedValue, "_")
-		if word == args[i] || launch.Quote([]string{plain}) != plain {
-			words[i] = launch.Quote([]string{word})
+		if word == args[i] || shell.Quote([]string{plain}) != plain {
+			words[i] = shell.Quote([]string{word})
 		}
 	}
 

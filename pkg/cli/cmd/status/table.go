@@ -13,8 +13,8 @@ import (
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob/results"
+	"github.com/trainjob/controller/pkg/undecodable"
 	"github.com/trainjob/controller/pkg/util/textutil"
-	"github.com/trainjob/controller/pkg/util/undecodable"
 )
 
 // statusList is the structured output of --selector. Its items have only what the TrainJobs

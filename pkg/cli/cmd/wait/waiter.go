@@ -21,7 +21,7 @@ import (
 	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/undecodable"
+	"github.com/trainjob/controller/pkg/undecodable"
 )
 
 const (
