@@ -4,13 +4,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
-)
-
-// Reasons of the controller's events that the history interprets.
-const (
-	EventCompleted = "Completed"
-	EventFailed    = "Failed"
 )
 
 // FinalEvent returns the outcome that the events of a TrainJob report, if any. They must be sorted by time.
@@ -22,9 +17,9 @@ func FinalEvent(job *trainer.TrainJob, events []corev1.Event) (_ Transition, fou
 
 		at := podinfo.EventTime(&e).Time
 		switch e.Reason {
-		case EventCompleted:
+		case trainjob.EventCompleted:
 			return Transition{Time: at, State: trainer.TrainJobComplete}, true
-		case EventFailed:
+		case trainjob.EventFailed:
 			return Transition{Time: at, State: trainer.TrainJobFailed, Message: e.Message}, true
 		case trainer.ReasonDeadlineExceeded, trainer.ReasonTrainingRuntimeNotSupported:
 			return Transition{Time: at, State: trainer.TrainJobFailed, Reason: e.Reason, Message: e.Message}, true

@@ -20,6 +20,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
@@ -109,7 +110,7 @@ func TestHistoryOutage(t *testing.T) {
 	env.WaitForAttempt(t, namespace, "restarted", 2)
 	env.WaitForDeleted(t, namespace, "deleted")
 	for _, name := range []string{"completed", "failed", "unseen"} {
-		env.WaitForEvent(t, namespace, name, controller.EventTTLExpired)
+		env.WaitForEvent(t, namespace, name, trainjob.EventTTLExpired)
 		env.WaitForDeleted(t, namespace, name)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
