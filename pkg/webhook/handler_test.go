@@ -190,7 +190,7 @@ func TestQueuedRequestCancellation(t *testing.T) {
 			if err := h.metrics.Register(registry.Register); err != nil {
 				t.Fatal(err)
 			}
-			tc.slots(h).Acquire(t.Context(), "other client")
+			tc.slots(h).Acquire(t.Context(), "192.0.2.1") // The address of httptest.NewRequest.
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			request := httptest.NewRequest(http.MethodPost, "/x", strings.NewReader(tc.body)).WithContext(ctx)

@@ -22,8 +22,10 @@ const (
 	// shutdownTimeout exceeds the timeout in the webhook configurations, so that in-flight requests
 	// can finish.
 	shutdownTimeout = 10 * time.Second
-	// maxConnections bounds the memory of all connections to about 128 MiB.
-	maxConnections = 512
+	// These limits bound the memory of all connections and their bodies to about 128 MiB. A body
+	// can take over twice its size, because the garbage collector lags.
+	maxConnections         = 512
+	bodyBytesPerConnection = 80 << 10
 )
 
 // Certificates provides the serving certificate.
@@ -66,7 +68,11 @@ func Serve(
 	server.TLSConfig = tlsConfig
 
 	var err error
-	s.Server, err = httpserver.Start(ctx, server, httpserver.Options{ShutdownTimeout: shutdownTimeout, MaxConnections: maxConnections})
+	s.Server, err = httpserver.Start(ctx, server, httpserver.Options{
+		ShutdownTimeout:        shutdownTimeout,
+		MaxConnections:         maxConnections,
+		BodyBytesPerConnection: bodyBytesPerConnection,
+	})
 	if err != nil {
 		return nil, err
 	}

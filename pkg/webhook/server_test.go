@@ -167,12 +167,12 @@ func TestSlowClients(t *testing.T) {
 		sent            string
 	}{
 		"small requests": {maxConcurrentReviews, 1000, "{"},
-		"large requests": {2 * maxLargeBodies, maxBodyBytes, strings.Repeat(" ", 2*maxSmallBodyBytes)},
+		"large requests": {4 * maxLargeBodies, maxBodyBytes, strings.Repeat(" ", 2*maxSmallBodyBytes)},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			webhookHandler := newTestHandler(allowAll)
-			webhookHandler.reviewSem, webhookHandler.largeBodySem = newSemaphore(maxConcurrentReviews), newSemaphore(maxLargeBodies)
+			webhookHandler.limits = newLimits(maxConcurrentReviews, maxLargeBodies)
 			server, client, config := startServer(t, webhookHandler)
 			openStalledRequests(t, tc.clients, server, config, "/x", tc.length, tc.sent)
 			for range 20 { // Repeat so that some requests arrive after all slow requests have been accepted.
@@ -193,12 +193,11 @@ func TestSlowClients(t *testing.T) {
 	}
 }
 
-// A client that sends many incomplete large requests must not exhaust the semaphore and block
-// requests from the API server.
+// However many clients stall in large requests, they must not block a slow one from the API server.
 func TestLargeBodyPerClientLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newTestHandler(allowAll)
-		h.largeBodySem = newSemaphore(maxLargeBodies)
+		h.limits = newLimits(maxConcurrentReviews, maxLargeBodies)
 		large := strings.Repeat(" ", 2*maxSmallBodyBytes) + minimalReview
 		send := func(from string, body io.Reader) int {
 			request, recorder := httptest.NewRequest(http.MethodPost, "/x", body), httptest.NewRecorder()
@@ -209,11 +208,18 @@ func TestLargeBodyPerClientLimit(t *testing.T) {
 		}
 		stalled, unblock := io.Pipe()
 		defer unblock.Close()
-		for range 2 * maxLargeBodies {
-			go send("10.0.0.66:1", io.MultiReader(strings.NewReader(large), stalled))
+		const clients = 8
+		for i := range 600 {
+			go send(fmt.Sprintf("10.0.1.%d:1", i%clients), io.MultiReader(strings.NewReader(large), stalled))
 		}
 		synctest.Wait()
-		if code := send("10.0.0.1:1", strings.NewReader(large)); code != http.StatusOK {
+		if got, want := h.largeBodySem.Len(), clients*maxLargeBodies; got != want {
+			t.Errorf("got %d large bodies in memory, want %d", got, want)
+		}
+
+		paused, resume := io.Pipe()
+		time.AfterFunc(20*time.Second, func() { _ = resume.Close() })
+		if code := send("10.0.0.1:1", io.MultiReader(strings.NewReader(large), paused)); code != http.StatusOK {
 			t.Errorf("got status %d, want 200", code)
 		}
 	})

@@ -6,7 +6,7 @@
 // delayed or dropped:
 //
 //   - [Start] bounds the number of connections and the rate of each client's TLS handshakes.
-//   - [WriteBody] counts unread responses toward the connection limit.
+//   - [ReadBody] and [WriteBody] count large requests and unread responses toward the connection limit.
 //   - [ReviewLimiter] bounds the requests that verify credentials with the API server.
 //   - [Semaphore] and [RateLimiter] bound other work in handlers.
 package httpserver

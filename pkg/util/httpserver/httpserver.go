@@ -18,6 +18,8 @@ import (
 const (
 	// defaultMaxConnections is enough for probes and metrics scrapes.
 	defaultMaxConnections = 128
+	// defaultBodyBytesPerConnection is about twice the memory of a connection.
+	defaultBodyBytesPerConnection = 512 << 10
 	// defaultMaxHeaderBytes is enough for a ServiceAccount token. net/http allows another 4 KiB.
 	defaultMaxHeaderBytes = 4 << 10
 
@@ -38,6 +40,9 @@ type Options struct {
 	// connection uses 30 times the size of its request headers, which is about 250 KiB with the
 	// default http.Server.MaxHeaderBytes.
 	MaxConnections int
+	// BodyBytesPerConnection is the part of a body that ReadBody and WriteBody count as one more
+	// connection. Zero means 512 KiB.
+	BodyBytesPerConnection int
 }
 
 // Server is a running server.
@@ -65,7 +70,12 @@ func Start(ctx context.Context, server *http.Server, options Options) (*Server, 
 		return nil, err
 	}
 
-	l := &listener{Listener: socket, limit: cmp.Or(options.MaxConnections, defaultMaxConnections), clients: map[string]*client{}}
+	l := &listener{
+		Listener:     socket,
+		limit:        cmp.Or(options.MaxConnections, defaultMaxConnections),
+		bytesPerSlot: cmp.Or(options.BodyBytesPerConnection, defaultBodyBytesPerConnection),
+		clients:      map[string]*client{},
+	}
 	s := &Server{http: server, options: options, address: l.Addr().String(), done: make(chan struct{})}
 	logger := klog.FromContext(ctx).WithValues("address", s.address)
 

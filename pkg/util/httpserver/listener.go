@@ -1,23 +1,24 @@
 package httpserver
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
+	"io"
 	"net"
 	"net/http"
 	"slices"
 	"sync"
 )
 
-// responseBytesPerSlot is the size of an unread response that counts as one more connection.
-const responseBytesPerSlot = 512 << 10
-
 // listener limits the number of open connections. When the limit is exceeded, it closes the least
 // recently used connection of the client that has the most. Unlike netutil.LimitListener, it never
 // blocks other clients.
 type listener struct {
 	net.Listener
-	limit int
+	limit        int
+	bytesPerSlot int
 
 	mu      sync.Mutex
 	used    int
@@ -39,7 +40,7 @@ type conn struct {
 	client *client
 	// cancel cancels the connection's requests, so that handlers stop waiting when it is closed.
 	cancel context.CancelFunc
-	// slots is 1, unless WriteBody is sending a large response.
+	// slots is 1, unless ReadBody or WriteBody holds a large body.
 	slots int
 }
 
@@ -145,11 +146,46 @@ func (l *listener) connContext(ctx context.Context, accepted net.Conn) context.C
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// WriteBody writes the response body for request r. Until the client has read it, each 512 KiB of
-// the body counts toward Options.MaxConnections. Use it for responses that can be large.
+// ReadBody reads the body of request r, or returns an *http.MaxBytesError if it exceeds limit bytes.
+// The part that has arrived counts toward Options.MaxConnections until release is called, which
+// the caller must do even after an error.
+func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) (body []byte, release func(), err error) {
+	counted := 0
+	count := func(size int) {
+		if c, ok := r.Context().Value(connKey{}).(*conn); ok {
+			slots := size / c.listener.bytesPerSlot
+			c.listener.addSlots(c, slots-counted)
+			counted = slots
+		}
+	}
+	release = func() { count(0) }
+
+	// A growing buffer would allocate several times the size that is counted.
+	const chunkSize = 16 << 10
+	var chunks [][]byte
+	reader := http.MaxBytesReader(w, r.Body, limit)
+	for size := 0; ; {
+		if size == len(chunks)*chunkSize {
+			chunks = append(chunks, make([]byte, chunkSize))
+		}
+
+		n, err := reader.Read(chunks[len(chunks)-1][size%chunkSize:])
+		size += n
+		count(size)
+		if errors.Is(err, io.EOF) {
+			return bytes.Join(chunks, nil)[:size], release, nil
+		}
+		if err != nil {
+			return nil, release, err
+		}
+	}
+}
+
+// WriteBody writes the response body for request r. Until the client has read it, the body counts
+// toward Options.MaxConnections. Use it for responses that can be large.
 func WriteBody(w http.ResponseWriter, r *http.Request, body []byte) {
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-		slots := len(body) / responseBytesPerSlot
+		slots := len(body) / c.listener.bytesPerSlot
 		c.listener.addSlots(c, slots)
 		defer c.listener.addSlots(c, -slots)
 	}

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"strconv"
 	"strings"
@@ -178,4 +179,34 @@ func TestHandshakeRateLimit(t *testing.T) {
 		t.Errorf("got %d handshakes before the first rejection, want about %d", allowed, handshakeBurst)
 	}
 	expectResponse(t, dialFrom(t, "127.0.0.1", server))
+}
+
+func TestReadBodyCountsTowardLimit(t *testing.T) {
+	const slot = 10_000
+	l := &listener{limit: 10, bytesPerSlot: slot, clients: map[string]*client{}}
+	read := func(address string, slots int) (*http.Request, func()) {
+		pipe, _ := net.Pipe()
+		c := &conn{Conn: pipe, listener: l, client: &client{address: address}}
+		c.client.conns, l.clients[address] = []*conn{c}, c.client
+
+		sent := bytes.Repeat([]byte("0123456789"), slots*slot/10)
+		r := httptest.NewRequestWithContext(l.connContext(t.Context(), c), http.MethodPost, "/", bytes.NewReader(sent))
+		body, release, err := ReadBody(httptest.NewRecorder(), r, 10*slot)
+		if err != nil || !bytes.Equal(body, sent) {
+			t.Fatalf("got %d bytes and error %v, want the %d bytes that were sent", len(body), err, len(sent))
+		}
+		return r, release
+	}
+
+	large, releaseLarge := read("a", 8)
+	small, releaseSmall := read("b", 3)
+	if large.Context().Err() == nil || small.Context().Err() != nil || l.used != 3 {
+		t.Errorf("got %d slots in use, want only the larger request to be canceled", l.used)
+	}
+
+	releaseLarge()
+	releaseSmall()
+	if l.used != 0 {
+		t.Errorf("got %d slots in use after the release, want 0", l.used)
+	}
 }

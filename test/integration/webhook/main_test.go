@@ -17,6 +17,8 @@ var (
 	env harness.Env
 	// proxy simulates the webhook Service.
 	proxy *harness.Service
+	// webhookAddress is the address of the controller behind proxy.
+	webhookAddress string
 )
 
 func TestMain(m *testing.M) {
@@ -48,15 +50,14 @@ func setUp(ctx context.Context) error {
 	if proxy, err = harness.NewService(); err != nil {
 		return err
 	}
-	address, err := harness.FreeAddress()
-	if err != nil {
+	if webhookAddress, err = harness.FreeAddress(); err != nil {
 		return err
 	}
-	proxy.SetBackends(address)
+	proxy.SetBackends(webhookAddress)
 	if err := env.RegisterWebhooks(ctx, proxy.Address()); err != nil {
 		return fmt.Errorf("failed to register the webhooks: %w", err)
 	}
-	env.Flags = webhookFlags(address)
+	env.Flags = webhookFlags(webhookAddress)
 	if err := env.StartController(ctx); err != nil {
 		return err
 	}
