@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -42,6 +44,10 @@ var patternErrors = []struct {
 	{regexp: regexp.MustCompile(`^!?/?(".*"|'.*')/? *$`), fix: "remove the quotes"},
 }
 
+// listRegexp matches a list in another syntax: *.{ckpt,bin}, several paths in a line, or an item of
+// a YAML list. It does not match *.py,cover, which is in many ignore files.
+var listRegexp = regexp.MustCompile(`(^|[^\\])\{[^}]*,[^}]*\}|[^\\],[ *]|/,|^- `)
+
 // overrides holds the patterns that take precedence over git's.
 type overrides struct {
 	*rules
@@ -49,7 +55,7 @@ type overrides struct {
 	parents sets.Set[string]
 }
 
-func loadOverrides(root string, s spelling) (*overrides, error) {
+func loadOverrides(ctx context.Context, root string, s spelling) (*overrides, error) {
 	file := filepath.Join(root, IgnoreFile)
 	content, err := readSmallFile(file, maxIgnoreFileBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -64,7 +70,7 @@ func loadOverrides(root string, s spelling) (*overrides, error) {
 	o := &overrides{rules: newRules(s), parents: sets.New[string]()}
 	o.add(defaultPatterns, "")
 	for i, line := range strings.Split(text, "\n") {
-		if err := o.addLine(root, line); err != nil {
+		if err := o.addLine(ctx, root, line); err != nil {
 			return nil, fmt.Errorf("invalid pattern %#q in line %d of %s: %w", strings.TrimRight(line, "\r"), i+1, IgnoreFile, err)
 		}
 	}
@@ -73,7 +79,7 @@ func loadOverrides(root string, s spelling) (*overrides, error) {
 }
 
 // addLine adds a line of the IgnoreFile in root. The error describes how to fix it.
-func (o *overrides) addLine(root, line string) error {
+func (o *overrides) addLine(ctx context.Context, root, line string) error {
 	pattern := strings.TrimRight(line, "\r")
 	trimmed := strings.TrimSpace(pattern)
 	if trimmed == "" || strings.HasPrefix(trimmed, "#") {
@@ -84,6 +90,12 @@ func (o *overrides) addLine(root, line string) error {
 		if e.regexp.MatchString(pattern) {
 			return errors.New(e.fix)
 		}
+	}
+
+	// Unlike the patterns above, this can be the name of a file, such as "Smith, John.csv".
+	if listRegexp.MatchString(pattern) && !matchesAnyFile(ctx, root, pattern, o.spelling) {
+		return cmp.Or(ctx.Err(), errors.New(`it matches no file: write one path per line, without braces, commas or a dash `+
+			`(for a literal character, write \{, \, or \-)`))
 	}
 
 	isAbsolute := strings.HasPrefix(strings.TrimPrefix(pattern, "!"), filepath.ToSlash(root)+"/")
@@ -101,6 +113,21 @@ func (o *overrides) addLine(root, line string) error {
 	}
 
 	return nil
+}
+
+// matchesAnyFile reports whether a pattern matches a file or a directory in root.
+func matchesAnyFile(ctx context.Context, root, pattern string, s spelling) (found bool) {
+	r := newRules(s)
+	r.add(strings.TrimPrefix(pattern, "!"), "")
+	_ = filepath.WalkDir(root, func(file string, child fs.DirEntry, err error) error {
+		found = err == nil && r.match(relative(root, file), child.IsDir()).Ignored
+		if found {
+			return fs.SkipAll
+		}
+		return ctx.Err()
+	})
+
+	return found
 }
 
 // wildcardPart returns the end of a path that a matching pattern does not spell out, or "" if the
