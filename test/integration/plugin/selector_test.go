@@ -89,7 +89,8 @@ func TestManyTrainJobs(t *testing.T) {
 	for _, name := range names[1:] {
 		want.WriteString(namePrefix + name + " suspended\n")
 	}
-	expectStdout(t, s.Start(t, "suspend", "-l", "sweep=lr").ExpectExit(1, "[run-000] error: ", "is Complete"), want.String())
+	expectStdout(t, s.Start(t, "suspend", "-l", "sweep=lr").ExpectExit(0, "Skipped TrainJob run-000, which is Complete"), want.String())
+	s.Start(t, "suspend", names[0]).ExpectExit(1, "is Complete and cannot be suspended")
 	if job := env.TrainJob(t, s.Namespace, names[599]); !*job.Spec.Suspend {
 		t.Errorf("TrainJob %s is not suspended", job.Name)
 	}

@@ -36,7 +36,7 @@ the commands that deactivate and reactivate its Workload.`,
 		Example: `  # Suspend the TrainJob bert
   kubectl trainjob suspend bert
 
-  # Suspend all TrainJobs with the label project=nlp
+  # Suspend all unfinished TrainJobs with the label project=nlp
   kubectl trainjob suspend -l project=nlp`,
 	})
 }
@@ -68,7 +68,12 @@ const maxConcurrentChanges = 16
 func setup(parent *cmdutil.Options, operation string, cmd *cobra.Command) *cobra.Command {
 	o := &cmdutil.ChangeOptions{Options: parent}
 	o.SetupJobCommand(cmd, func(ctx context.Context, c *cluster.Client, name string) error {
-		job, outcome, err := setSuspend(ctx, o, c, name, operation)
+		job, err := c.GetJob(ctx, name)
+		if err != nil {
+			return err
+		}
+
+		job, outcome, err := setSuspend(ctx, o, c, job, operation)
 		if err != nil {
 			return err
 		}
@@ -78,7 +83,20 @@ func setup(parent *cmdutil.Options, operation string, cmd *cobra.Command) *cobra
 	o.AcceptSelector(cmd, func(ctx context.Context, c *cluster.Client, jobs []trainer.TrainJob) error {
 		var printErr error
 		err := o.RunInOrder(ctx, jobs, maxConcurrentChanges, func(task *cmdutil.Task) error {
-			job, outcome, err := setSuspend(ctx, o, c, task.Name, operation)
+			job, err := c.GetJob(ctx, task.Name)
+			if err != nil {
+				return err
+			}
+
+			// Some runs of a sweep finish before the others.
+			if trainjob.IsFinished(job) {
+				task.Schedule(func() {
+					fmt.Fprintf(o.ErrOut, "Skipped TrainJob %s, which is %s\n", job.Name, trainjob.TerminalState(job))
+				})
+				return nil
+			}
+
+			job, outcome, err := setSuspend(ctx, o, c, job, operation)
 			if err == nil {
 				task.Schedule(func() { printErr = cmp.Or(printErr, printOutcome(o, job, outcome)) })
 			}
@@ -92,12 +110,10 @@ func setup(parent *cmdutil.Options, operation string, cmd *cobra.Command) *cobra
 }
 
 // setSuspend returns the changed TrainJob, and the outcome to print, such as "already suspended".
-func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client, name, operation string) (*trainer.TrainJob, string, error) {
-	job, err := c.GetJob(ctx, name)
-	if err != nil {
-		return nil, "", err
-	}
-
+func setSuspend(
+	ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client, job *trainer.TrainJob, operation string,
+) (*trainer.TrainJob, string, error) {
+	name := job.Name
 	if trainjob.IsFinished(job) {
 		advice := fmt.Sprintf(`use "kubectl trainjob rerun %s %s" to run it again`, name, c.Scope())
 		// A user who tries to resume wants the checkpoints, and rerun usually starts in a new directory.
@@ -120,9 +136,8 @@ func setSuspend(ctx context.Context, o *cmdutil.ChangeOptions, c *cluster.Client
 	default:
 		patch := fmt.Appendf(nil, `{"spec":{"suspend":%t}}`, suspend)
 		options := metav1.PatchOptions{FieldManager: cmdutil.FieldManager, DryRun: o.DryRunOption()}
-		if job, err = c.Trainer.TrainJobs(c.Namespace).Patch(ctx, name, types.MergePatchType, patch, options); err != nil {
-			return nil, "", err
-		}
+		patched, err := c.Trainer.TrainJobs(c.Namespace).Patch(ctx, name, types.MergePatchType, patch, options)
+		return patched, operation, err
 	}
 
 	return job, operation, nil
