@@ -17,16 +17,18 @@ import (
 // tolerate the taint of GPU nodes, and could not start on them.
 func (f *jobFlags) applyNodeSelector(pod *trainer.PodSpecPatch) error {
 	selector := labels.Set{}
-	for _, arg := range f.nodeSelector {
-		key, value, err := parseLabel(arg)
-		if err != nil {
-			return fmt.Errorf("invalid --node-selector value %q: %w", arg, err)
-		}
-		if other, found := selector[key]; found && other != value {
-			return fmt.Errorf("invalid --node-selector value %q: a node cannot also have %s=%s: remove one of them", arg, key, other)
-		}
+	for _, list := range f.nodeSelector {
+		for arg := range strings.SplitSeq(list, ",") {
+			key, value, err := parseLabel(arg)
+			if err != nil {
+				return fmt.Errorf("invalid --node-selector value %q: %w", arg, err)
+			}
+			if other, found := selector[key]; found && other != value {
+				return fmt.Errorf("invalid --node-selector value %q: a node cannot also have %s=%s: remove one of them", arg, key, other)
+			}
 
-		selector[key] = value
+			selector[key] = value
+		}
 	}
 
 	pod.NodeSelector = labels.Merge(pod.NodeSelector, selector)

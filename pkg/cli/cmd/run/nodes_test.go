@@ -12,7 +12,7 @@ import (
 
 func TestNodeFlags(t *testing.T) {
 	flags := jobFlags{
-		nodeSelector: []string{"nvidia.com/gpu.product=NVIDIA-L4", "spot=", "spot="},
+		nodeSelector: []string{"nvidia.com/gpu.product=NVIDIA-L4", "spot=", "spot=,pool=b"},
 		tolerations:  []string{"a", "a", "b=1", "c:NoExecute", "example.com/d=1:NoSchedule", "e="},
 	}
 	got := &trainer.PodSpecPatch{NodeSelector: map[string]string{"nvidia.com/gpu.product": "Tesla-T4", "zone": "a"}}
@@ -21,7 +21,7 @@ func TestNodeFlags(t *testing.T) {
 	}
 
 	want := &trainer.PodSpecPatch{
-		NodeSelector: map[string]string{"nvidia.com/gpu.product": "NVIDIA-L4", "spot": "", "zone": "a"},
+		NodeSelector: map[string]string{"nvidia.com/gpu.product": "NVIDIA-L4", "spot": "", "pool": "b", "zone": "a"},
 		Tolerations: []corev1.Toleration{
 			{Key: "a", Operator: corev1.TolerationOpExists},
 			{Key: "b", Operator: corev1.TolerationOpEqual, Value: "1"},
@@ -39,7 +39,7 @@ func TestInvalidNodeFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"gpu":             `--node-selector value "gpu": must be KEY=VALUE`,
 		"gpu!=a":          `--node-selector value "gpu!=a"`,
-		"gpu=a,zone=b":    `--node-selector value "gpu=a,zone=b"`,
+		"gpu=a,b":         `--node-selector value "b": must be KEY=VALUE`,
 		"gpu=L4 gpu=H100": "a node cannot also have gpu=L4",
 	} {
 		flags := jobFlags{nodeSelector: strings.Fields(args)}
