@@ -3,6 +3,7 @@ package webhook
 import (
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -21,7 +22,8 @@ import (
 // API server's requests nor exceed the memory for connections.
 func TestSlowClients(t *testing.T) {
 	// The response repeats the UID, and JSON needs six bytes for each of these characters.
-	review := `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":"` + strings.Repeat("<", 60_000) + `"}}`
+	review := `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"namespace":"NNN","uid":"` +
+		strings.Repeat("<", 60_000) + `"}}`
 	request := func(length int, body string) string {
 		return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
 			webhook.PathValidateTrainJob, length, body)
@@ -44,7 +46,6 @@ func TestSlowClients(t *testing.T) {
 			job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 			before := env.Controller.PeakMemory(t)
 
-			sent := []byte(tc.sent)
 			var writers sync.WaitGroup
 			for i := range tc.connections {
 				dialer := harness.AttackerDialer(t)
@@ -55,9 +56,12 @@ func TestSlowClients(t *testing.T) {
 				}
 				defer conn.NetConn().Close()
 
+				// One namespace cannot use all review slots.
+				sent := strings.ReplaceAll(tc.sent, "NNN", fmt.Sprintf("%03d", i))
+
 				// The write fails if the server does not read the request, or closes the connection.
 				_ = conn.SetWriteDeadline(time.Now().Add(3 * time.Second))
-				writers.Go(func() { _, _ = conn.Write(sent) })
+				writers.Go(func() { _, _ = io.WriteString(conn, sent) })
 			}
 			writers.Wait()
 
@@ -65,7 +69,8 @@ func TestSlowClients(t *testing.T) {
 			for i := range 8 {
 				size := i % 2 * 200_000
 				meta := metav1.ObjectMeta{Name: fmt.Sprint("b", i), Annotations: map[string]string{"a": strings.Repeat("a", size)}}
-				if _, err := jobs.Create(t.Context(), &trainer.TrainJob{ObjectMeta: meta, Spec: job.Spec}, metav1.CreateOptions{}); err != nil {
+				_, err := jobs.Create(t.Context(), &trainer.TrainJob{ObjectMeta: meta, Spec: job.Spec}, metav1.CreateOptions{})
+				if err != nil {
 					t.Errorf("failed to create a TrainJob with an annotation of %d bytes: %v", size, err)
 				}
 			}
