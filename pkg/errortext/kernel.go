@@ -15,7 +15,7 @@ const maxAssertionBytes = 120
 
 // kernelAssertionRegexp matches the line that the driver prints for each thread whose assertion has
 // failed, and captures the condition.
-var kernelAssertionRegexp = regexp.MustCompile("thread: \\[[\\d,]+\\] Assertion `(.+)` failed")
+var kernelAssertionRegexp = regexp.MustCompile("thread: \\[[\\d,]+\\] Assertion `(.+?)` failed")
 
 // KernelAssertion returns the condition of the first failed assertion of a CUDA kernel in a log, or "".
 func KernelAssertion(log string) string {
