@@ -1,11 +1,17 @@
 package collector
 
 import (
+	"regexp"
+
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/util/redact"
 )
+
+// plainArgumentRegexp matches a first argument that is not a credential: a script, a configuration
+// file, or a flag such as -m.
+var plainArgumentRegexp = regexp.MustCompile(`^([\w./-]+\.(py|ipynb|sh|ya?ml|json|toml)|-[A-Za-z])$`)
 
 // commandEnds holds the last words of the commands of a TrainJob and its runtime. Either command can
 // end with a flag such as --hf_token, whose value starts the arguments of the other object. It outlives
@@ -34,6 +40,11 @@ func continuesRuntimeCommand(job *trainer.TrainJob) bool {
 // maskTrainJob returns the TrainJob, or a copy in which the value of the runtime's flag is masked.
 func (e *commandEnds) maskTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 	if !continuesRuntimeCommand(job) {
+		return job
+	}
+
+	// The snapshot may never arrive, as in a MultiKueue manager cluster.
+	if e.runtime == nil && plainArgumentRegexp.MatchString(job.Spec.Trainer.Args[0]) {
 		return job
 	}
 

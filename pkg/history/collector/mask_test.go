@@ -136,6 +136,28 @@ func TestCommandLineSpansTrainJobAndRuntime(t *testing.T) {
 	}
 }
 
+// A TrainJob has no snapshot in a MultiKueue manager cluster, if its runtime does not exist, or if it
+// finished under Kubeflow Trainer.
+func TestFirstArgumentWithoutSnapshot(t *testing.T) {
+	for arg, wantStored := range map[string]bool{
+		"train.py":             true,
+		"/workspace/run-2.sh":  true,
+		"./configs/llama.yaml": true,
+		"-m":                   true,
+		"--lr=1":               true,
+		"hunter2":              false,
+		"k7&hunter2.py":        false,
+		"-hunter2":             false,
+	} {
+		f := newFixture(t)
+		job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Args: []string{arg}}))
+		f.observe(job, watch.Added, f.clock.Now())
+		if got := f.flushAndGetRecord(job.UID).TrainJob.Spec.Trainer.Args[0]; (got == arg) != wantStored {
+			t.Errorf("%q is stored as %q, want it unchanged: %t", arg, got, wantStored)
+		}
+	}
+}
+
 func TestNamesAreNotMasked(t *testing.T) {
 	token := "sk-" + strings.Repeat("a3", 16)
 	for _, name := range []string{"sk-bert-finetune-lr-0001", "xlmr-sk-finetune-lr-3e-5-seed-42", token} {
