@@ -45,8 +45,8 @@ var patternErrors = []struct {
 }
 
 // listRegexp matches a list in another syntax: *.{ckpt,bin}, several paths in a line, or an item of
-// a YAML list. It does not match *.py,cover, which is in many ignore files.
-var listRegexp = regexp.MustCompile(`(^|[^\\])\{[^}]*,[^}]*\}|[^\\],[ *]|/,|^- `)
+// a YAML list. It does not match *.py,cover, which is in many ignore files, or lr=0.1,* for Hydra's directories.
+var listRegexp = regexp.MustCompile(`(^|[^\\])\{[^}]*,[^}]*\}|[^\\],( |\*\.)|/,|^- `)
 
 // overrides holds the patterns that take precedence over git's.
 type overrides struct {
