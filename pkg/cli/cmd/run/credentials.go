@@ -39,6 +39,8 @@ var (
 	expansionRegexp = regexp.MustCompile(`\$\$|\$\([^)]*\)`)
 	// referencesRegexp matches a text that only refers to environment variables.
 	referencesRegexp = regexp.MustCompile(`^(\$\([A-Za-z_][\w.-]*\))+$`)
+	// passwordReferenceRegexp matches the user of a URL whose password is another variable.
+	passwordReferenceRegexp = regexp.MustCompile(`://[^/:@]*:\$\([A-Za-z_][\w.-]*\)@`)
 )
 
 // unescape returns what a program receives for the value of an environment variable, unless that has a
@@ -64,7 +66,9 @@ func checkUnmovableCredentials(variables []corev1.EnvVar, warn func(string)) err
 
 	for _, env := range variables {
 		_, hasReference := unescape(env.Value)
-		if !hasReference || referencesRegexp.MatchString(env.Value) || !looksLikeCredential(env.Name, env.Value) {
+		published := passwordReferenceRegexp.ReplaceAllString(env.Value, "://")
+		hasCredential := redact.ContainsToken(env.Value) || looksLikeCredential(env.Name, published)
+		if !hasReference || referencesRegexp.MatchString(env.Value) || !hasCredential {
 			continue
 		}
 

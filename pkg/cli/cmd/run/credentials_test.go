@@ -47,3 +47,13 @@ func TestCredentialsInManifest(t *testing.T) {
 		}
 	}
 }
+
+func TestReferenceInURL(t *testing.T) {
+	for value, wantWarning := range map[string]bool{"postgres://me:$(PW)@host/db": false, "postgres://me:k7Vq9xT2@$(HOST)/db": true} {
+		isWarned := false
+		err := checkUnmovableCredentials([]corev1.EnvVar{{Name: "DATABASE_URL", Value: value}}, func(string) { isWarned = true })
+		if err != nil || isWarned != wantWarning {
+			t.Errorf("%s: got the error %v and a warning: %t, want %t", value, err, isWarned, wantWarning)
+		}
+	}
+}
