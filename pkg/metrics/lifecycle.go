@@ -40,15 +40,10 @@ func newLifecycleMetrics() lifecycleMetrics {
 }
 
 func newLifecycleHistogram(name, help, label string) *metrics.HistogramVec {
-	return metrics.NewHistogramVec(&metrics.HistogramOpts{
-		Namespace: namespace,
-		Subsystem: subsystem,
-		Name:      name,
-		Help:      help,
+	return metrics.NewHistogramVec(histogramOpts(name, help,
 		// The buckets range from 1s (the resolution of API timestamps) to 30 days.
-		Buckets:        []float64{1, 2, 5, 10, 30, 60, 300, 900, 3600, 4 * 3600, 86400, 3 * 86400, 7 * 86400, 30 * 86400},
-		StabilityLevel: metrics.ALPHA,
-	}, []string{label})
+		[]float64{1, 2, 5, 10, 30, 60, 300, 900, 3600, 4 * 3600, 86400, 3 * 86400, 7 * 86400, 30 * 86400},
+	), []string{label})
 }
 
 func (p lifecycleMetrics) collectors() []metrics.Registerable {

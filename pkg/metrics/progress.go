@@ -22,23 +22,14 @@ type ProgressServer struct {
 // NewProgressServer returns unregistered metrics for the progress server.
 func NewProgressServer() *ProgressServer {
 	return &ProgressServer{
-		requestDuration: metrics.NewHistogramVec(&metrics.HistogramOpts{
-			Namespace: namespace,
-			Subsystem: subsystem,
-			Name:      "progress_request_duration_seconds",
-			Help:      "Duration in seconds of requests to the progress server, by status code.",
+		requestDuration: metrics.NewHistogramVec(histogramOpts("progress_request_duration_seconds",
+			"Duration in seconds of requests to the progress server, by status code.",
 			// The buckets range from 0.1ms (a token cache hit) to 6.5s (longer than the timeout for
 			// authenticating a new token).
-			Buckets:        metrics.ExponentialBuckets(0.0001, 4, 9),
-			StabilityLevel: metrics.ALPHA,
-		}, []string{"code"}),
-		connections: metrics.NewGauge(&metrics.GaugeOpts{
-			Namespace:      namespace,
-			Subsystem:      subsystem,
-			Name:           "progress_connections",
-			Help:           "Number of open connections to the progress server.",
-			StabilityLevel: metrics.ALPHA,
-		}),
+			metrics.ExponentialBuckets(0.0001, 4, 9),
+		), []string{"code"}),
+		connections: metrics.NewGauge(gaugeOpts("progress_connections",
+			"Number of open connections to the progress server.")),
 	}
 }
 

@@ -24,13 +24,9 @@ func SnapshotFailures() []SnapshotFailure {
 }
 
 func newSnapshotFailures() *metrics.CounterVec {
-	return metrics.NewCounterVec(&metrics.CounterOpts{
-		Namespace:      namespace,
-		Subsystem:      subsystem,
-		Name:           "snapshot_failures_total",
-		Help:           "Number of failures to create or use a runtime snapshot, by reason. Retries of the same failure are not counted.",
-		StabilityLevel: metrics.ALPHA,
-	}, []string{labelReason})
+	return metrics.NewCounterVec(counterOpts("snapshot_failures_total",
+		"Number of failures to create or use a runtime snapshot, by reason. Retries of the same failure are not counted.",
+	), []string{labelReason})
 }
 
 // SnapshotCreated records the creation of a snapshot.

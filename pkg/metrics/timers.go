@@ -24,16 +24,9 @@ func Timers() []Timer {
 // timer. The delay is normally under 2s, or under 10s if 1,000 timers expire simultaneously, so the
 // buckets are narrow in that range. The large buckets capture controller outages.
 func newDelayHistogram(name, help string) *metrics.Histogram {
-	return metrics.NewHistogram(&metrics.HistogramOpts{
-		Namespace: namespace,
-		Subsystem: subsystem,
-		Name:      name,
-		Help:      help,
-		Buckets: []float64{
-			0.05, 0.1, 0.25, 0.5, 0.75, 1, 1.5, 2, 3, 5, 7.5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 21600, 86400,
-		},
-		StabilityLevel: metrics.ALPHA,
-	})
+	return metrics.NewHistogram(histogramOpts(name, help, []float64{
+		0.05, 0.1, 0.25, 0.5, 0.75, 1, 1.5, 2, 3, 5, 7.5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 21600, 86400,
+	}))
 }
 
 // DeadlineEnforced records the time from a TrainJob's deadline until it was marked as failed.

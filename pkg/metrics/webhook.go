@@ -37,22 +37,14 @@ type Webhook struct {
 func NewWebhook(paths ...string) *Webhook {
 	return &Webhook{
 		paths: paths,
-		reviews: metrics.NewHistogramVec(&metrics.HistogramOpts{
-			Namespace: namespace,
-			Subsystem: subsystem,
-			Name:      "webhook_request_duration_seconds",
-			Help:      "Duration in seconds of admission requests, by path and result.",
+		reviews: metrics.NewHistogramVec(histogramOpts("webhook_request_duration_seconds",
+			"Duration in seconds of admission requests, by path and result.",
 			// The buckets range from 0.5ms (served from the cache) to 16s (longer than the webhook timeout).
-			Buckets:        metrics.ExponentialBuckets(0.0005, 2, 16),
-			StabilityLevel: metrics.ALPHA,
-		}, []string{labelPath, labelResult}),
-		expiry: metrics.NewGaugeVec(&metrics.GaugeOpts{
-			Namespace:      namespace,
-			Subsystem:      subsystem,
-			Name:           "webhook_certificate_expiration_timestamp_seconds",
-			Help:           "Expiration time of the webhook's serving certificate, as a Unix timestamp. Absent until a certificate is loaded.",
-			StabilityLevel: metrics.ALPHA,
-		}, nil),
+			metrics.ExponentialBuckets(0.0005, 2, 16),
+		), []string{labelPath, labelResult}),
+		expiry: metrics.NewGaugeVec(gaugeOpts("webhook_certificate_expiration_timestamp_seconds",
+			"Expiration time of the webhook's serving certificate, as a Unix timestamp. Absent until a certificate is loaded.",
+		), nil),
 	}
 }
 
