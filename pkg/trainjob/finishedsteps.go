@@ -32,7 +32,7 @@ func HasTrained(status *trainer.TrainJobStatus, runtime *trainer.TrainingRuntime
 	var finished []string
 	if status.FinishedSteps != nil {
 		finished = status.FinishedSteps.ReplicatedJobs
-	} else if status.Lifecycle == nil || status.Lifecycle.BackoffLimit == nil {
+	} else if !HasBackoffLimit(status) {
 		// The controller records no steps. A Job also succeeds if an interrupted pod exits with
 		// code 0, which is a failure.
 		for _, s := range status.JobsStatus {

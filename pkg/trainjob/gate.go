@@ -3,7 +3,6 @@ package trainjob
 import (
 	"fmt"
 
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -36,7 +35,7 @@ func StepsToGate(js *jobset.JobSet) []string {
 		return nil
 	}
 	// The Jobs are in another cluster.
-	if ptr.Deref(js.Spec.ManagedBy, jobset.JobSetControllerName) != jobset.JobSetControllerName {
+	if JobsAreRemote(js) {
 		return nil
 	}
 	// The status may have no space left for training.

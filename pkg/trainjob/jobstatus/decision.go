@@ -67,7 +67,7 @@ func settleRecovery(next *trainer.TrainJobStatus, js *jobset.JobSet, now metav1.
 
 // RestartMessage describes the latest restart and its cause, or returns "" if there was none. js may be nil.
 func RestartMessage(status *trainer.TrainJobStatus, js *jobset.JobSet) string {
-	if status.Recovery != nil && status.Lifecycle != nil && status.Lifecycle.BackoffLimit != nil {
+	if status.Recovery != nil && trainjob.HasBackoffLimit(status) {
 		return controllerRestartMessage(status)
 	}
 	if js == nil || js.Status.Restarts == 0 {

@@ -9,6 +9,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
@@ -19,10 +20,7 @@ import (
 // keeps its Job, even after the TrainJob has been deleted. See
 // https://kubernetes.io/docs/concepts/architecture/garbage-collection/#foreground-deletion.
 func describeOldJob(js *jobset.JobSet, children podinfo.Children, now time.Time) (reason, message string) {
-	replicas := map[string]int32{}
-	for i := range js.Spec.ReplicatedJobs {
-		replicas[js.Spec.ReplicatedJobs[i].Name] = js.Spec.ReplicatedJobs[i].Replicas
-	}
+	replicas := trainjob.Replicas(js)
 
 	for _, job := range children.OldJobs {
 		if job.JobIndex >= replicas[job.ReplicatedJob] {

@@ -36,7 +36,11 @@ func TrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 		return Strip(job)
 	}
 
-	job.Labels = keepKeys(job.Labels, trainer.LabelMultiKueueOrigin)
+	if origin, found := job.Labels[trainer.LabelMultiKueueOrigin]; found {
+		job.Labels = map[string]string{trainer.LabelMultiKueueOrigin: origin}
+	} else {
+		job.Labels = nil
+	}
 	job.Annotations = nil
 	job.ManagedFields = nil
 	job.OwnerReferences = nil
@@ -87,20 +91,6 @@ func intern(values ...*string) {
 	}
 }
 
-// keepKeys returns the entries of m that have one of the keys, or nil if there are none.
-func keepKeys(m map[string]string, keys ...string) map[string]string {
-	var kept map[string]string
-	for _, key := range keys {
-		if value, ok := m[key]; ok {
-			if kept == nil {
-				kept = map[string]string{}
-			}
-			kept[key] = value
-		}
-	}
-	return kept
-}
-
 // JobSet returns a JobSet without its pod templates. It keeps the metadata, success policy,
 // retention policies and status, and the name, size, dependencies, step label and template generation
 // of each replicated job. If the JobSet is not controlled by a TrainJob, only its basic metadata is kept.
@@ -127,7 +117,7 @@ func JobSet(js *jobset.JobSet) *jobset.JobSet {
 		to.DependsOn = from.DependsOn
 		to.Template.Spec.Parallelism = from.Template.Spec.Parallelism
 
-		if from.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer {
+		if trainjob.HasTrainerLabel(from) {
 			to.Template.Labels = trainerStepLabels
 		}
 		if generation := from.Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration]; generation != "" {
