@@ -32,7 +32,7 @@ func ValidateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
 	volumes := sets.New[string]()
 	for i := range spec.ReplicatedJobs {
 		pod := &spec.ReplicatedJobs[i].Template.Spec.Template.Spec
-		mounts.Insert(mountedVolumes(pod).UnsortedList()...)
+		mounts.Insert(MountedVolumes(pod.InitContainers, pod.Containers).UnsortedList()...)
 		for _, volume := range pod.Volumes {
 			volumes.Insert(volume.Name)
 		}
@@ -96,7 +96,7 @@ func extractVolumeClaims(js *jobset.JobSet, job *trainer.TrainJob) ([]*corev1.Pe
 	js.Spec.VolumeClaimPolicies = nil
 	for i := range js.Spec.ReplicatedJobs {
 		pod := &js.Spec.ReplicatedJobs[i].Template.Spec.Template.Spec
-		mounts := mountedVolumes(pod)
+		mounts := MountedVolumes(pod.InitContainers, pod.Containers)
 		for _, volume := range volumes {
 			if mounts.Has(volume.Name) {
 				pod.Volumes = append(pod.Volumes, *volume.DeepCopy())
@@ -135,10 +135,10 @@ func newVolumeClaim(job *trainer.TrainJob, template *corev1.PersistentVolumeClai
 	return claim
 }
 
-// mountedVolumes returns the names of the volumes that the containers of a pod mount.
-func mountedVolumes(pod *corev1.PodSpec) sets.Set[string] {
+// MountedVolumes returns the names of the volumes that the containers mount.
+func MountedVolumes(lists ...[]corev1.Container) sets.Set[string] {
 	names := sets.New[string]()
-	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
+	for _, container := range slices.Concat(lists...) {
 		for _, mount := range container.VolumeMounts {
 			names.Insert(mount.Name)
 		}
@@ -148,7 +148,7 @@ func mountedVolumes(pod *corev1.PodSpec) sets.Set[string] {
 }
 
 func mountsHostPath(pod *corev1.PodSpec) bool {
-	mounts := mountedVolumes(pod)
+	mounts := MountedVolumes(pod.InitContainers, pod.Containers)
 	return slices.ContainsFunc(pod.Volumes, func(volume corev1.Volume) bool { return volume.HostPath != nil && mounts.Has(volume.Name) })
 }
 

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -63,14 +62,4 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	}
 
 	return errs
-}
-
-func mountedVolumes(containers ...corev1.Container) []string {
-	var names []string
-	for _, container := range containers {
-		for _, mount := range container.VolumeMounts {
-			names = append(names, mount.Name)
-		}
-	}
-	return names
 }

@@ -45,7 +45,7 @@ func validateQuota(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, 
 		addRequests(reserved, set.Pod, set.Count)
 
 		if rjob := trainjob.FindReplicatedJob(&objects.JobSet.Spec, set.Name); rjob != nil {
-			addRequests(requested, &rjob.Template.Spec.Template.Spec, createdPods(rjob))
+			addRequests(requested, &rjob.Template.Spec.Template.Spec, render.CreatedPods(rjob))
 		}
 	}
 
@@ -58,12 +58,6 @@ func validateQuota(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, 
 	}
 
 	return nil
-}
-
-// createdPods returns the size of a rendered replicated job. A request omits 0 replicas, so the
-// JobSet gets the default of 1.
-func createdPods(rjob *jobset.ReplicatedJob) int64 {
-	return int64(max(rjob.Replicas, 1)) * int64(ptr.Deref(rjob.Template.Spec.Parallelism, 1))
 }
 
 // validateKueueLimits rejects a request that exceeds its limit in Kueue's view of a pod.
@@ -111,7 +105,7 @@ func fixQuota(
 	path := overridePath(job, name)
 	for _, set := range podSets {
 		rjob := trainjob.FindReplicatedJob(&objects.JobSet.Spec, set.Name)
-		lacksPods := rjob != nil && createdPods(rjob) > set.Count
+		lacksPods := rjob != nil && render.CreatedPods(rjob) > set.Count
 		lacksResources := path != patchesPath && slices.Contains(objects.ResourceJobs, set.Name) && !set.HasResourcesPerNode
 
 		switch {

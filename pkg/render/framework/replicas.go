@@ -34,7 +34,7 @@ func validateReplicas(in Input) field.ErrorList {
 	switch name := NameOf(in.Policy); {
 	case name == MPI:
 		return invalid("must be 1, because MPI supports only one launcher; set replicas on the workers instead")
-	case name == Torch && in.Policy.Torch.ElasticPolicy != nil:
+	case ElasticPolicy(in.Policy) != nil:
 		return invalid("must be 1 when spec.mlPolicy.torch.elasticPolicy is set")
 	case name == Flux && replicas > maxFluxReplicas:
 		return invalid(fmt.Sprintf("must be at most %d for Flux", maxFluxReplicas))

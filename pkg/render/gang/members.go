@@ -1,11 +1,14 @@
 package gang
 
 import (
+	"cmp"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // Members returns the names of the replicated jobs that start at the same time as the primary one.
@@ -18,8 +21,9 @@ func Members(spec *jobset.JobSetSpec, primary string) sets.Set[string] {
 	}
 
 	members := sets.New(primary)
+	dependencies := sets.New(jobs[at].DependsOn...)
 	for i := range jobs {
-		if !isSequential(spec) && sameDependencies(&jobs[i], &jobs[at]) {
+		if !trainjob.StartsInOrder(spec) && dependencies.Equal(sets.New(jobs[i].DependsOn...)) {
 			members.Insert(jobs[i].Name)
 		}
 	}
@@ -29,9 +33,14 @@ func Members(spec *jobset.JobSetSpec, primary string) sets.Set[string] {
 
 // gangMembers returns the members of the gang that the JobSet has.
 func gangMembers(in Input) []*jobset.ReplicatedJob {
+	return matchingJobs(in, in.Members.Has)
+}
+
+// matchingJobs returns the JobSet's replicated jobs whose names match.
+func matchingJobs(in Input, matches func(name string) bool) []*jobset.ReplicatedJob {
 	var members []*jobset.ReplicatedJob
 	for i := range in.JobSet.Spec.ReplicatedJobs {
-		if rjob := &in.JobSet.Spec.ReplicatedJobs[i]; in.Members.Has(rjob.Name) {
+		if rjob := &in.JobSet.Spec.ReplicatedJobs[i]; matches(rjob.Name) {
 			members = append(members, rjob)
 		}
 	}
@@ -41,23 +50,7 @@ func gangMembers(in Input) []*jobset.ReplicatedJob {
 
 // primaryJobName returns the name of the primary replicated job, which determines gang membership.
 func primaryJobName(in Input) string {
-	if in.GangJob != "" {
-		return in.GangJob
-	}
-	return in.TrainerJob
-}
-
-// isSequential reports whether the replicated jobs are started in order.
-func isSequential(spec *jobset.JobSetSpec) bool {
-	return spec.StartupPolicy != nil && spec.StartupPolicy.StartupPolicyOrder == jobset.InOrder
-}
-
-// sameDependencies reports whether two replicated jobs have the same dependencies, in any order.
-func sameDependencies(a, b *jobset.ReplicatedJob) bool {
-	within := func(a, b []jobset.DependsOn) bool {
-		return !slices.ContainsFunc(a, func(d jobset.DependsOn) bool { return !slices.Contains(b, d) })
-	}
-	return within(a.DependsOn, b.DependsOn) && within(b.DependsOn, a.DependsOn)
+	return cmp.Or(in.GangJob, in.TrainerJob)
 }
 
 // podCount returns the initial number of pods in a replicated job.
@@ -89,7 +82,7 @@ func gangSize(in Input, members []*jobset.ReplicatedJob) int64 {
 	// Dependencies always appear earlier in the list, so a single pass is sufficient.
 	for i := range in.JobSet.Spec.ReplicatedJobs {
 		rjob := &in.JobSet.Spec.ReplicatedJobs[i]
-		followsGated := isSequential(&in.JobSet.Spec) && gated.Len() > 0
+		followsGated := trainjob.StartsInOrder(&in.JobSet.Spec) && gated.Len() > 0
 		dependsOnGated := slices.ContainsFunc(rjob.DependsOn, func(d jobset.DependsOn) bool { return gated.Has(d.Name) })
 
 		switch {
