@@ -76,19 +76,10 @@ func openLog(ctx context.Context, c *cluster.Client, pod string, options corev1.
 // print prints a response whose lines start with timestamps. It uses one write per line, so that
 // logs can be interleaved.
 func (p *logPrinter) print(response io.Reader) error {
-	reader := bufio.NewReader(response)
 	atLineStart := true
 
 	var position logPosition
-	for {
-		segment, err := readSegment(reader)
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-
+	return forEachSegment(response, func(segment string) error {
 		if atLineStart {
 			stamp, text, _ := strings.Cut(segment, " ")
 			if at, err := time.Parse(time.RFC3339Nano, stamp); err == nil {
@@ -102,19 +93,23 @@ func (p *logPrinter) print(response io.Reader) error {
 		atLineStart = strings.HasSuffix(segment, "\n")
 		position.bytes += len(segment)
 		if !position.after(p.printed) {
-			continue
+			return nil
 		}
 
 		p.printed = position
-		if err := p.printSegment(segment); err != nil {
-			return err
-		}
-	}
+		return p.printSegment(segment)
+	})
 }
 
 // PrintFile prints a log without timestamps, as that of the pod with an index.
 func (l *Selection) PrintFile(index int, log io.Reader) error {
 	printer := &logPrinter{out: l.Out, prefix: fmt.Sprintf("[pod %d] ", index)}
+
+	return forEachSegment(log, printer.printSegment)
+}
+
+// forEachSegment calls use with each result of readSegment, until the log ends or an error occurs.
+func forEachSegment(log io.Reader, use func(segment string) error) error {
 	reader := bufio.NewReader(log)
 	for {
 		segment, err := readSegment(reader)
@@ -125,7 +120,7 @@ func (l *Selection) PrintFile(index int, log io.Reader) error {
 			return err
 		}
 
-		if err := printer.printSegment(segment); err != nil {
+		if err := use(segment); err != nil {
 			return err
 		}
 	}
