@@ -1,7 +1,6 @@
 package cmdutil
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -9,7 +8,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/output"
 )
 
@@ -29,14 +27,6 @@ const (
 	DryRunClient = "client"
 	DryRunServer = "server"
 )
-
-// Setup is like SetupJobCommand, and adds the flags.
-func (o *ChangeOptions) Setup(cmd *cobra.Command, run func(ctx context.Context, c *cluster.Client, name string) error) *cobra.Command {
-	o.SetupJobCommand(cmd, run)
-	o.AddFlags(cmd)
-
-	return cmd
-}
 
 // AddFlags adds --output and --dry-run. cmd.Args must be set.
 func (o *ChangeOptions) AddFlags(cmd *cobra.Command) {
