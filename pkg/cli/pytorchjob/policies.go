@@ -160,7 +160,7 @@ func (c *converter) convertElasticPolicy() {
 func (c *converter) addAutoscaler(minNodes, maxNodes int32) {
 	path := elasticPath.Child("metrics")
 	if c.Job.Name == "" {
-		c.errs = append(c.errs, field.Forbidden(path, "requires metadata.name, because the autoscaler refers to the TrainJob by name"))
+		c.forbid(path, "requires metadata.name, because the autoscaler refers to the TrainJob by name")
 	}
 
 	c.warn(path, "converted to a HorizontalPodAutoscaler, which is not deleted with the TrainJob")
