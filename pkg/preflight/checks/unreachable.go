@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -49,7 +48,7 @@ func (e *unreachableError) Error() string {
 
 // serveProbes responds to the probes of other pods until ctx is done.
 func (c *checker) serveProbes(ctx context.Context) {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", ":"+strconv.Itoa(c.job.port+probePortOffset))
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", c.job.address("", probePortOffset))
 	if err != nil {
 		c.Logf("cannot respond to the probes of other pods: %v", err)
 		return
@@ -83,7 +82,7 @@ func (c *checker) serveProbes(ctx context.Context) {
 // probe asks the pod at host whether it can reach another pod. The deadline of ctx limits the request.
 func (c *checker) probe(ctx context.Context, host string, index int) (probeResponse, error) {
 	var response probeResponse
-	conn, err := c.dial(ctx, net.JoinHostPort(host, strconv.Itoa(c.job.port+probePortOffset)))
+	conn, err := c.dial(ctx, c.job.address(host, probePortOffset))
 	if err != nil {
 		return response, err
 	}
@@ -178,7 +177,7 @@ func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 
 	// Pods on one node reach each other even if that node is cut off. It is not if the pod still
 	// accepts connections.
-	address := net.JoinHostPort(c.job.hostname(index), strconv.Itoa(c.job.port+probePortOffset))
+	address := c.job.address(c.job.hostname(index), probePortOffset)
 	if isOneNode(nodes) && c.probePort(ctx, address) != nil {
 		return nil
 	}
