@@ -14,7 +14,7 @@ import (
 // inRepository returns a script that runs commands in the repository root. It removes the Go settings
 // of the tests, with which make would compile all packages again, and on one core.
 func inRepository(commands string) string {
-	return fmt.Sprintf("unset GOFLAGS GOMAXPROCS\ncd %q\n%s", harness.SourceDir(), commands)
+	return fmt.Sprintf("unset GOFLAGS GOEXPERIMENT GOMAXPROCS\ncd %q\n%s", harness.SourceDir(), commands)
 }
 
 // foreignCRD stands for the CRD that Kubeflow Trainer leaves behind.

@@ -17,7 +17,7 @@ func TestWithoutOptIn(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "hack/require-tests.sh", "go", "test", "-vet=off", "-v", "./test/integration/process")
 	cmd.Dir = SourceDir()
 	// The compiler flags of the race detector's build would cause build cache misses.
-	cmd.Env = append(os.Environ(), optin.Env+"=", "RUN=", cluster.CacheEnv+"="+cache, "CGO_ENABLED=0", "GOFLAGS=")
+	cmd.Env = append(os.Environ(), optin.Env+"=", "RUN=", cluster.CacheEnv+"="+cache, "CGO_ENABLED=0", "GOFLAGS=", "GOEXPERIMENT=")
 
 	out, err := cmd.CombinedOutput()
 

@@ -62,7 +62,7 @@ func buildPauseImage(name string) error {
 	cmd := exec.Command("go", "run", ".", "-name", name, "-package", "./test/util/nodes/pause", "-user", "0:0", "-platforms", "linux/"+runtime.GOARCH,
 		"-trimpath=false", "-version", "v1.0.0", "-out", imageArchive(name))
 	cmd.Dir = filepath.Join("..", "..", "..", "hack", "tools", "image")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOEXPERIMENT=")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
 	}
