@@ -73,6 +73,10 @@ func TestRemainingTime(t *testing.T) {
 	if s.TTL.RemainingSeconds == nil || *s.TTL.RemainingSeconds != -10 || s.Deadline.RemainingSeconds != nil {
 		t.Errorf("got TTL %+v and deadline %+v, want -10 seconds remaining for the TTL and nil for the deadline", s.TTL, s.Deadline)
 	}
+	ended.Labels = map[string]string{trainer.LabelMultiKueueOrigin: "multikueue"}
+	if s = NewStatus(&Objects{TrainJob: ended}, builders.Time(120)); s.TTL.ExpirationTime != nil {
+		t.Errorf("got TTL %+v for MultiKueue's copy, which the controller never deletes, want no expiration", s.TTL)
+	}
 	suspended := builders.TrainJob("bert", builders.Deadline(100), builders.Suspend(true))
 	suspended.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60)), ActiveDeadlineFrom: trainer.DeadlineFromResume}
 	if s = NewStatus(&Objects{TrainJob: suspended}, builders.Time(0)); s.Deadline.ExpirationTime != nil {
