@@ -1,6 +1,7 @@
 package delegating
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -199,10 +200,7 @@ func (a *Authorizer) CanGet(ctx context.Context, u *auth.User, resource auth.Res
 func (a *Authorizer) review(ctx context.Context, u *auth.User, resource auth.Resource, namespace auth.Namespace) (bool, error) {
 	release, ok := a.accessReviews.Acquire(ctx, u.Tenant())
 	if !ok {
-		if err := ctx.Err(); err != nil {
-			return false, err
-		}
-		return false, auth.ErrTooManyRequests
+		return false, cmp.Or(ctx.Err(), auth.ErrTooManyRequests)
 	}
 	defer release()
 
