@@ -8,20 +8,16 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
 // AnnotationStopped marks a recorded pod that was observed to be terminating before it exited.
 const AnnotationStopped = "history.trainer.kubeflow.org/stopped"
 
-// HasExited reports whether a pod has a terminal phase.
-func HasExited(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
-}
-
 // MayBeRunning reports whether the record of a pod lacks its end.
 func MayBeRunning(pod *corev1.Pod) bool {
 	wasRemoved := ptr.Deref(pod.DeletionGracePeriodSeconds, -1) == 0
-	return !HasExited(pod) && !wasRemoved && !timeline.HasVanished(pod)
+	return !podinfo.HasTerminated(pod) && !wasRemoved && !timeline.HasVanished(pod)
 }
 
 // causedFailure reports whether the controller reported the pod as the cause of a failure in any attempt.

@@ -30,9 +30,6 @@ var ErrUnavailable = errors.New("the log is not available")
 var kubeletErrorRegexp = regexp.MustCompile(
 	`^(unable to retrieve container logs for|failed to try resolving symlinks in path|failed to open log file) .*$`)
 
-// lineEndings keeps the updates of a progress bar apart when control characters are removed.
-var lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
 // Tail is the end of a log.
 type Tail struct {
 	// Text has no timestamps.
@@ -89,7 +86,7 @@ func readEnd(log io.Reader, options *corev1.PodLogOptions, maxBytes int) (Tail, 
 }
 
 func sanitize(text string) string {
-	return redact.Sanitize(strings.ToValidUTF8(lineEndings.Replace(text), "\ufffd"))
+	return redact.SanitizeLog(strings.ToValidUTF8(text, "\ufffd"))
 }
 
 // cutTimestamps removes the timestamp that the kubelet puts before each line, and returns the times

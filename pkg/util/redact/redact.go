@@ -152,6 +152,12 @@ const maxLookaheadBytes = 64
 // masks secrets.
 func Sanitize(text string) string { return MaskSecrets(StripControl(text)) }
 
+// lineEndings keeps the updates of a progress bar apart when control characters are removed.
+var lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// SanitizeLog is like Sanitize, but first turns carriage returns into line breaks.
+func SanitizeLog(text string) string { return Sanitize(lineEndings.Replace(text)) }
+
 // StripControl removes ANSI control sequences, invisible formatting characters, and control
 // characters other than newline and tab.
 func StripControl(text string) string { return controlRegexp.ReplaceAllLiteralString(text, "") }
