@@ -73,10 +73,7 @@ func (r *Record) LastMetrics() map[string]MetricValue {
 		for name, text := range point.Metrics {
 			value := MetricValue{Value: text, Time: point.Time}
 			if IsNonFinite(text) {
-				value.DivergedTime = last[name].DivergedTime
-				if value.DivergedTime.IsZero() {
-					value.DivergedTime = point.Time
-				}
+				value.DivergedTime = cmp.Or(last[name].DivergedTime, point.Time)
 			}
 			last[name] = value
 		}

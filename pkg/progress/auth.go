@@ -47,7 +47,10 @@ const (
 	minTokenInterval = 10 * time.Minute
 )
 
-var podsResource = corev1.SchemeGroupVersion.WithResource("pods")
+var (
+	podsResource = corev1.SchemeGroupVersion.WithResource("pods")
+	jobKind      = schema.GroupKind{Group: batchv1.GroupName, Kind: "Job"}
+)
 
 // errUnavailable is returned to the client when its token could not be verified.
 var errUnavailable = &apierrors.StatusError{ErrStatus: metav1.Status{
@@ -214,7 +217,8 @@ func (a *authenticator) review(ctx context.Context, token, namespace, name strin
 	}
 
 	errNotOwned := newForbiddenError(name, "pod %q does not belong to TrainJob %q", pod.Name, name)
-	if getControllerOfKind(pod, schema.GroupKind{Group: batchv1.GroupName, Kind: "Job"}) == nil {
+	job := metav1.GetControllerOfNoCopy(pod)
+	if job == nil || schema.FromAPIVersionAndKind(job.APIVersion, job.Kind).GroupKind() != jobKind {
 		return identity{}, errNotOwned
 	}
 
@@ -223,19 +227,10 @@ func (a *authenticator) review(ctx context.Context, token, namespace, name strin
 		return identity{}, errNotOwned
 	}
 
-	owner := getControllerOfKind(jobSet, trainjob.Kind)
+	owner := trainjob.GetTrainJobOwner(jobSet)
 	if owner == nil || owner.Name != name {
 		return identity{}, errNotOwned
 	}
 
 	return identity{trainJobUID: owner.UID, podName: pod.Name, podUID: pod.UID, attempt: trainjob.AttemptFromLabels(pod.Labels)}, nil
-}
-
-// getControllerOfKind returns the object's controller if it has the given kind, and nil otherwise.
-func getControllerOfKind(object metav1.Object, kind schema.GroupKind) *metav1.OwnerReference {
-	owner := metav1.GetControllerOfNoCopy(object)
-	if owner == nil || schema.FromAPIVersionAndKind(owner.APIVersion, owner.Kind).GroupKind() != kind {
-		return nil
-	}
-	return owner
 }

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -195,10 +196,7 @@ func toResponse(kind string, obj metav1.Object, review validation.Review) (admis
 		return response, nil
 	}
 
-	name := obj.GetName()
-	if name == "" {
-		name = obj.GetGenerateName()
-	}
+	name := cmp.Or(obj.GetName(), obj.GetGenerateName())
 
 	return response, apierrors.NewInvalid(trainer.Kind(kind), name, review.Errors)
 }

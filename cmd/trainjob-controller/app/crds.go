@@ -8,6 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/discovery"
 	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -32,14 +33,10 @@ func waitForCRDs(ctx context.Context, client discovery.DiscoveryInterface) bool 
 	}
 	klog.FromContext(ctx).Info("Waiting for missing CRDs: run make install, or see docs/getting-started/installation.md", "crds", missing)
 
-	for len(missing) > 0 {
-		select {
-		case <-ctx.Done():
-			return true
-		case <-time.After(crdPollInterval):
-			missing = missingCRDs(ctx, client)
-		}
-	}
+	// The only error is that ctx is canceled.
+	_ = wait.PollUntilContextCancel(ctx, crdPollInterval, false, func(ctx context.Context) (bool, error) {
+		return len(missingCRDs(ctx, client)) == 0, nil
+	})
 
 	return true
 }

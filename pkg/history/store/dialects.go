@@ -126,17 +126,12 @@ func open(database string) (d *dialect, writer, reader *sql.DB, err error) {
 // synchronous=NORMAL, a power failure can lose the latest commits but does not corrupt the file,
 // and the collector lists all objects again after a restart.
 func openFile(path, settings string) (*sql.DB, error) {
-	uri, err := fileURI(path, "_busy_timeout=30000&_synchronous=NORMAL&"+settings)
+	path, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
 	}
-	return sql.Open("sqlite", uri)
-}
-
-func fileURI(path, settings string) (string, error) {
-	path, err := filepath.Abs(path)
-	uri := url.URL{Scheme: "file", Path: path, RawQuery: settings}
-	return uri.String(), err
+	uri := url.URL{Scheme: "file", Path: path, RawQuery: "_busy_timeout=30000&_synchronous=NORMAL&" + settings}
+	return sql.Open("sqlite", uri.String())
 }
 
 // privateMode is the mode of databases and backups, which have the commands and logs of all tenants.

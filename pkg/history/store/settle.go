@@ -28,7 +28,7 @@ func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], n
 
 	known, err := scanStrings(s.reader.QueryContext(ctx, "SELECT uid FROM jobs WHERE deletion_reason = '' ORDER BY uid"))
 	if err != nil {
-		return 0, fmt.Errorf("failed to query database: %w", err)
+		return 0, wrapReadError(err)
 	}
 
 	missing := slices.DeleteFunc(known, func(uid string) bool { return existing.Has(types.UID(uid)) })
