@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -35,7 +36,9 @@ func cacheDir(root string, overrides versionOverrides) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	parts := append([]string{runtime.Version(), runtime.GOOS, runtime.GOARCH, overrides.ldflags()}, overrides.releases()...)
+	// The version of a test binary also lists its experiments, as in go1.27.5-X:name. goCommand builds without them.
+	toolchain, _, _ := strings.Cut(runtime.Version(), "-X:")
+	parts := append([]string{toolchain, runtime.GOOS, runtime.GOARCH, overrides.ldflags()}, overrides.releases()...)
 	key, err := cacheKey(root, parts...)
 	if err != nil {
 		return "", err

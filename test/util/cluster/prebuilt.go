@@ -76,6 +76,9 @@ func Prepare(ctx context.Context, opts Options) (Binaries, error) {
 	}
 
 	required := opts.components()
+	if opts.JobSetCRD && !opts.JobSetController {
+		required = append(required, JobSet) // Its build provides the CRD.
+	}
 	if opts.Address != "" {
 		required = append(required, Kubelet, KubeProxy, CoreDNS)
 	}
