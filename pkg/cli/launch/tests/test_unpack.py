@@ -10,17 +10,17 @@ from pods import PodTest
 
 # Runs the launcher's child without its parent. An audit hook can interrupt it once, just before a change of the file system.
 CHILD = """
-import errno, json, os, pathlib, sys, time
+import errno, itertools, json, os, pathlib, sys, time
 launcher, root, directory, settings, script = sys.argv[1:]
 sys.path.insert(0, launcher)
-from trainjob_launcher import main, unpack
-unpack.HEAD_START_SECONDS = {head_start}
+from trainjob_launcher import main, volume
+volume.TURN_SECONDS = {head_start}
 time.sleep = lambda _: None
-step, interrupted = 0, False
+steps, interrupted = itertools.count(1), False
 def hook(event, args):
-    global step, interrupted
+    global interrupted
     if event in ("os.rename", "os.mkdir", "os.symlink", "os.remove") or event == "open" and args[2] & os.O_CREAT:
-        step += 1
+        step = next(steps)
         if not interrupted and {when}:
             interrupted = True
             {interrupt}

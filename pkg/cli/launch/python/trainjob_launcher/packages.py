@@ -10,13 +10,11 @@ import shutil
 import site
 import subprocess
 import sys
-import threading
-import time
 import uuid
 import venv
 
 from .enter import RUNS, STATE, site_packages
-from .unpack import HEAD_START_SECONDS, is_listed, retry
+from .volume import is_listed, retry, take_turn
 
 ENVIRONMENTS = STATE / "packages"
 
@@ -54,8 +52,8 @@ def provide(requirements, image, archive, run):
     if not retry(complete.exists):
         retry(lambda: ENVIRONMENTS.mkdir(exist_ok=True))
         # pip builds a local project in its directory, where the builds of two pods would destroy each other's files.
-        marker = retry(lambda: wait_for_turn(complete)) if is_local else None
-        with keep_turn(marker):
+        turn = take_turn(complete.with_name(f"{complete.name}-turn"), lambda: is_listed(complete), "install the requirements")
+        with turn if is_local else contextlib.nullcontext():
             if not is_listed(complete):
                 create(requirements, complete)
         if not complete.exists():
@@ -73,59 +71,6 @@ def create(requirements, complete):
         retry(lambda: link(complete, private.name))
     if complete.resolve() != private:
         shutil.rmtree(private, ignore_errors=True)
-
-
-def wait_for_turn(complete):
-    """Returns a file that this pod has created, or None once the environment is complete.
-
-    It skips the file of another pod once that stops growing, which needs no comparison of the nodes' clocks.
-    """
-    turn = 0
-    seen = None
-    seen_time = time.monotonic()
-    while not is_listed(complete):
-        marker = complete.with_name(f"{complete.name}-turn-{turn}")
-        with contextlib.suppress(FileExistsError):
-            marker.touch(exist_ok=False)
-            return marker
-
-        if seen is None:
-            print("Waiting for another pod to install the requirements", file=sys.stderr, flush=True)
-        with contextlib.suppress(OSError):
-            current = (turn, marker.read_bytes())
-            if current != seen:
-                seen = current
-                seen_time = time.monotonic()
-        if time.monotonic() - seen_time > HEAD_START_SECONDS:
-            turn += 1
-            seen_time = time.monotonic()
-        time.sleep(1)
-    return None
-
-
-@contextlib.contextmanager
-def keep_turn(marker):
-    """Makes the other pods wait, by appending to a result of wait_for_turn. Unlike a lock, this ends if the pod is killed."""
-    if marker is None:
-        yield
-        return
-
-    finished = threading.Event()
-
-    def append():
-        while not finished.wait(1):
-            with contextlib.suppress(OSError), open(marker, "ab") as file:
-                file.write(b".")
-
-    thread = threading.Thread(target=append)
-    thread.start()
-    try:
-        yield
-    finally:
-        finished.set()
-        thread.join()
-        with contextlib.suppress(OSError):
-            marker.unlink()
 
 
 def link(path, target):
