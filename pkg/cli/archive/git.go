@@ -34,7 +34,12 @@ type checkout struct {
 	head string
 	// committed maps each file and submodule in head to its object ID.
 	committed map[string]string
+	// submodules holds the paths of the submodules in head.
+	submodules sets.Set[string]
 }
+
+// isRead reports whether git has read a repository.
+func (c checkout) isRead() bool { return c.excludeFile != "" }
 
 // readCheckout reads the repository whose working tree is root.
 //
@@ -43,7 +48,7 @@ type checkout struct {
 // to print settings. It reads the rest with an empty common directory, which is where it looks for the
 // configuration and the hooks, and never compares files.
 func readCheckout(ctx context.Context, root string, s spelling) checkout {
-	c := checkout{tracked: sets.New[string](), committed: map[string]string{}}
+	c := checkout{tracked: sets.New[string](), committed: map[string]string{}, submodules: sets.New[string]()}
 	locate := func(args ...string) string {
 		return strings.TrimSuffix(git(ctx, root, nil, append([]string{"rev-parse"}, args...)...), "\n")
 	}
@@ -76,6 +81,9 @@ func readCheckout(ctx context.Context, root string, s spelling) checkout {
 		object, name, _ := strings.Cut(line, "\t")
 		if fields := strings.Fields(object); len(fields) == 3 { // mode, type and ID
 			c.committed[name] = fields[2]
+			if fields[1] == "commit" {
+				c.submodules.Insert(name)
+			}
 		}
 	}
 

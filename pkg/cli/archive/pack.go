@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"maps"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -28,8 +30,11 @@ var modTime = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
 // as soon as the archive exceeds limit bytes.
 func (d *Directory) Pack(limit int) ([]byte, error) {
 	out := &limitedBuffer{limit: limit}
-
-	err := d.write(out)
+	compressor := gzip.NewWriter(out)
+	err := d.write(compressor)
+	if err == nil {
+		err = compressor.Close()
+	}
 	if errors.Is(err, errLimitExceeded) {
 		return nil, d.tooLarge(fmt.Sprintf("exceeds %s after compression", FormatSize(int64(limit))))
 	}
@@ -38,6 +43,43 @@ func (d *Directory) Pack(limit int) ([]byte, error) {
 	}
 
 	return out.data.Bytes(), nil
+}
+
+// Archive is a directory's content as a tar archive.
+type Archive struct {
+	// Digest is the result of the function Digest.
+	Digest string
+	// Compressed returns what Pack would. It is safe for concurrent use.
+	Compressed func() []byte
+}
+
+// NewArchive returns the Archive for a result of Pack.
+func NewArchive(code []byte) *Archive {
+	return &Archive{Digest: Digest(code), Compressed: func() []byte { return code }}
+}
+
+// PackLater is like Pack, but compresses the files only on demand. That takes most of the time, and
+// is wasted if the archive has been uploaded before.
+func (d *Directory) PackLater() (*Archive, error) {
+	const headerBytes = 1 << 10 // with the padding of a file
+	var files bytes.Buffer
+	files.Grow(int(d.bytes) + headerBytes*(len(d.entries)+1))
+
+	digest := sha256.New()
+	if err := d.write(io.MultiWriter(&files, digest)); err != nil {
+		return nil, err
+	}
+
+	compress := func() []byte {
+		var code bytes.Buffer
+		compressor := gzip.NewWriter(&code)
+		_, _ = files.WriteTo(compressor) // The buffers cannot fail.
+		_ = compressor.Close()
+
+		return code.Bytes()
+	}
+
+	return &Archive{Digest: formatDigest(digest), Compressed: sync.OnceValue(compress)}, nil
 }
 
 // Digest identifies the files in a result of Pack. It hashes the archive after decompression, because
@@ -53,12 +95,13 @@ func Digest(code []byte) string {
 		return ""
 	}
 
-	return fmt.Sprintf("sha256:%x", digest.Sum(nil))
+	return formatDigest(digest)
 }
 
+func formatDigest(digest hash.Hash) string { return fmt.Sprintf("sha256:%x", digest.Sum(nil)) }
+
 func (d *Directory) write(out io.Writer) error {
-	compressor := gzip.NewWriter(out)
-	archive := tar.NewWriter(compressor)
+	archive := tar.NewWriter(out)
 	for _, name := range d.paths() {
 		if !d.confirm(name) {
 			continue
@@ -68,11 +111,7 @@ func (d *Directory) write(out io.Writer) error {
 		}
 	}
 
-	if err := archive.Close(); err != nil {
-		return err
-	}
-
-	return compressor.Close()
+	return archive.Close()
 }
 
 // writeEntry adds one path. Like git, it keeps only the executable bit of the mode.

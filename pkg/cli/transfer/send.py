@@ -134,7 +134,7 @@ def walk_results(source, top, on_error, on_omitted):
         if stat.S_ISDIR(info.st_mode):
             add_uploads(uploads, root / name)
 
-        uploaded = uploads.get(root / name)
+        uploaded = uploads.pop(root / name, None)
         if name == "." or not uploaded or fingerprint(path, info) not in uploaded:
             yield from parents
             yield path, name, info, bool(uploaded)

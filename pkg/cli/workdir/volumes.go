@@ -64,5 +64,21 @@ func FindClaim(ctx context.Context, c *cluster.Client, source *corev1.Persistent
 	return claim, nil
 }
 
+// AccessModes returns the ways in which a claim can be mounted. Its volume can have more than the claim requests.
+func AccessModes(claim *corev1.PersistentVolumeClaim) []corev1.PersistentVolumeAccessMode {
+	if len(claim.Status.AccessModes) > 0 {
+		return claim.Status.AccessModes
+	}
+
+	return claim.Spec.AccessModes
+}
+
+// isShared reports whether several nodes can mount a claim.
+func isShared(claim *corev1.PersistentVolumeClaim) bool {
+	modes := AccessModes(claim)
+
+	return slices.Contains(modes, corev1.ReadWriteMany) || slices.Contains(modes, corev1.ReadOnlyMany)
+}
+
 // IsBelow reports whether a path in a container is inside of dir.
 func IsBelow(file, dir string) bool { return strings.HasPrefix(path.Clean(file), dir+"/") }

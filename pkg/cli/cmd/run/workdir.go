@@ -14,6 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/cli/workdir"
 )
 
 // generateDirName returns a new directory each time. A deleted TrainJob of the same name may have
@@ -80,11 +81,7 @@ func checkWorkdir(ctx context.Context, c *cluster.Client, p *plan) error {
 		pods = p.objects.Elastic.MaxNodes
 	}
 
-	modes := claim.Spec.AccessModes
-	if len(claim.Status.AccessModes) > 0 {
-		modes = claim.Status.AccessModes // The volume can have more modes than the claim requests.
-	}
-
+	modes := workdir.AccessModes(claim)
 	isWritable := slices.ContainsFunc(modes, func(mode corev1.PersistentVolumeAccessMode) bool { return mode != corev1.ReadOnlyMany })
 	switch {
 	case ptr.Deref(claim.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock:
