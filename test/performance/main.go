@@ -70,6 +70,7 @@ func run(ctx context.Context, o *options, out *os.File) (_ *results, err error) 
 		"neighbors": b.runNeighborsScenario,
 		"large":     b.runLargeScenario,
 		"plugin":    b.runPluginScenario,
+		"upload":    b.runUploadScenario,
 		"history":   b.runHistoryScenario,
 	}
 	var errs []error

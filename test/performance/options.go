@@ -14,7 +14,7 @@ import (
 )
 
 // scenarios lists all scenarios in their default order.
-var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "plugin", "history"}
+var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "plugin", "upload", "history"}
 
 // options holds the command-line options. parseOptions describes them.
 type options struct {
@@ -29,6 +29,7 @@ type options struct {
 	largeJobs    int
 	large        []int
 	plugin       []int
+	upload       []int
 	history      []int
 
 	controllerManagerQPS int
@@ -40,6 +41,7 @@ type options struct {
 	controller    string
 	before        string
 	historyBefore string
+	pluginBefore  string
 	peers         []command
 	peerCRDs      string
 	runs          int
@@ -66,6 +68,8 @@ func parseOptions(args []string) (*options, error) {
 	fs.StringVar(&o.historyBefore, "history-before", "", "history: path to a previous build of trainjob-history to compare with")
 	plugin := fs.String("plugin", "50,500",
 		"plugin: comma-separated numbers of TrainJobs in a sweep, in ascending order, with which the other inputs grow; -n does not override it")
+	upload := fs.String("upload", "4500,45000", "upload: comma-separated numbers of files in 22 MiB, in ascending order; -n does not override it")
+	fs.StringVar(&o.pluginBefore, "plugin-before", "", "upload: path to a previous build of kubectl-trainjob to compare with")
 	fs.IntVar(&o.controllerManagerQPS, "controller-manager-qps", 0,
 		"life, queued and large: requests per second for each controller of kube-controller-manager, whose own default is 20. "+
 			"If set, the Job controller also has its default of 5 workers (default 500, with 20 workers)")
@@ -89,11 +93,12 @@ func parseOptions(args []string) (*options, error) {
 		return nil, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
 
-	var scaleErr, largeErr, pluginErr, historyErr, scenariosErr error
+	var scaleErr, largeErr, pluginErr, uploadErr, historyErr, scenariosErr error
 	o.scale, scaleErr = parseSizes("scale", *scale)
 	o.large, largeErr = parseSizes("large", *large)
 	o.history, historyErr = parseSizes("history", *history)
 	o.plugin, pluginErr = parseSizes("plugin", *plugin)
+	o.upload, uploadErr = parseSizes("upload", *upload)
 	o.scenarios, scenariosErr = parseScenarios(*which)
 
 	if *n > 0 {
@@ -104,7 +109,7 @@ func parseOptions(args []string) (*options, error) {
 		o.neighbors = *n
 	}
 
-	return o, errors.Join(scaleErr, largeErr, pluginErr, historyErr, scenariosErr, o.validate())
+	return o, errors.Join(scaleErr, largeErr, pluginErr, uploadErr, historyErr, scenariosErr, o.validate())
 }
 
 // addPeer adds a controller that is specified as NAME=COMMAND.

@@ -208,8 +208,13 @@ func (r *results) printTable(out io.Writer) {
 		fmt.Fprintln(out)
 	}
 	for _, h := range headings {
+		unit := "TrainJobs"
+		if h.scenario == "upload" {
+			unit = "files"
+		}
+
 		fmt.Fprintln(out)
-		row(fmt.Sprintf("**%s, %d TrainJobs**", h.scenario, h.n), func(column string) string { return column })
+		row(fmt.Sprintf("**%s, %d %s**", h.scenario, h.n, unit), func(column string) string { return column })
 		fmt.Fprintln(out, "|"+strings.Repeat("-", 60)+"|"+strings.Repeat("---|", len(columns)))
 		for _, metric := range rows[h] {
 			row(metric, func(column string) string { return cells[h][metric][column] })

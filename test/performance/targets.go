@@ -34,6 +34,9 @@ var targets = []target{
 	{scenario: "plugin", metric: pluginRejectRatio, bound: 2},
 	{scenario: "plugin", metric: pluginCompletionMissing, bound: 0},
 	{scenario: "plugin", metric: pluginHistoryMissing, bound: 0},
+	// Ten times as many files may take ten times as long.
+	{scenario: "upload", metric: uploadGrowth, bound: 1},
+	{scenario: "upload", metric: uploadSweepRatio, bound: 0.25},
 	{scenario: "history", metric: historyListRatio, bound: 1.2},
 }
 

@@ -85,7 +85,9 @@ class StoredArchiveTest(PodTest):
 class CostTest(PodTest):
     def start_child(self, run, kill_at=0, env=None):
         root = self.root
-        return self.spawn([sys.executable, "-S", "-c", COUNTING_CHILD, root.launcher, root.path, root.dir, root.settings(run), str(kill_at)], env)
+        return self.spawn(
+            [sys.executable, "-S", "-c", COUNTING_CHILD, root.launcher, root.path, root.dir, root.settings(run), str(kill_at)], env
+        )
 
     def count_calls(self, pod):
         return json.loads(self.finish(pod).splitlines()[-1])
