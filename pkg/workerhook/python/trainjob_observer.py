@@ -13,19 +13,11 @@ import re
 import select
 import signal
 import struct
-from typing import TYPE_CHECKING
-
-from trainjob_elastic import STOP_SIGNALS
-from trainjob_exit import is_error_code
-
-if TYPE_CHECKING:
-    from trainjob_hook import Hook
-
-# The flags that the worker sets: it was interrupted or has lost a peer, and its interpreter is shutting down without an error.
-EXCUSED = 0
-FINISHED = 1
+from collections.abc import Callable
 
 COMMAND_LINE = b"trainjob-hook-observer"
+# The process that starts the observer exits with this code, to test that /proc shows it.
+PROBE_CODE = 7
 
 SYS_PIDFD_OPEN = 434  # On all architectures. conda's Python lacks os.pidfd_open.
 PIDFD_GET_INFO = 0xC040FF0B
@@ -33,11 +25,11 @@ PIDFD_INFO_EXIT = 8
 PIDFD_INFO_FORMAT = "Q52xi"  # The mask and the exit status.
 
 
-def start_observer(hook: Hook) -> None:
-    """Must precede the first thread."""
+def start_observer(torchrun_pid: int, report: Callable[[int], None]) -> None:
+    """Starts a process that calls report with this worker's wait status. It must precede the first thread."""
     import ctypes
 
-    pid = os.getpid() if os.getppid() == hook.round.torchrun else os.getppid()  # See trainjob_elastic.
+    pid = os.getpid() if os.getppid() == torchrun_pid else os.getppid()  # See trainjob_elastic.
     pidfd = ctypes.CDLL(None).syscall(SYS_PIDFD_OPEN, pid, 0)
     if pidfd < 0:
         raise OSError("pidfd_open has failed")
@@ -50,11 +42,22 @@ def start_observer(hook: Hook) -> None:
             if os.fork() == 0:  # The script must not find a child that it has not started.
                 os.closerange(0, 3)
                 replace_command_line()
-                report(hook, wait_for_status(pid, pidfd))
+                report(wait_for_status(pid, pidfd))
         finally:
-            os._exit(0)
+            os._exit(PROBE_CODE)
     os.close(pidfd)
-    os.waitpid(child, 0)
+
+    try:
+        os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
+        with open(f"/proc/{child}/stat", "rb") as stat:
+            if os.WEXITSTATUS(parse_status(stat.read())) != PROBE_CODE:
+                raise OSError("/proc does not show exit codes, as under gVisor")
+    finally:
+        os.waitpid(child, 0)
+
+
+def parse_status(stat: bytes) -> int:
+    return int(stat.split()[-1])
 
 
 def replace_command_line() -> None:
@@ -80,20 +83,7 @@ def wait_for_status(pid: int, pidfd: int) -> int:
     try:
         with open(f"/proc/{pid}/stat", "rb", buffering=0) as stat:
             select.select([pidfd], [], [])
-            return int(stat.read().split()[-1])
+            return parse_status(stat.read())
     except OSError:
         info = fcntl.ioctl(pidfd, PIDFD_GET_INFO, struct.pack(PIDFD_INFO_FORMAT, PIDFD_INFO_EXIT, 0))
         return struct.unpack(PIDFD_INFO_FORMAT, info)[1]
-
-
-def report(hook: Hook, status: int) -> None:
-    """A crash counts even after a request to stop: torchrun sends one if a sibling fails first for the loss of this worker."""
-    number, code = os.WTERMSIG(status), os.WEXITSTATUS(status)
-    if number == signal.SIGKILL and was_killed(hook.round.torchrun):
-        return  # The script has killed all processes of training, as with pkill -9 -f.
-
-    # Native threads often abort while the interpreter shuts down.
-    if number and number not in STOP_SIGNALS and not hook.flags[FINISHED]:
-        hook.record_death(f"died of signal {number} ({signal.strsignal(number)})")
-    elif is_error_code(code) and not signal.sigpending() & STOP_SIGNALS:
-        hook.record_death(f"exited with code {code}")
