@@ -8,7 +8,6 @@ from __future__ import annotations
 import atexit
 import os
 import sys
-import time
 
 from trainjob_elastic import STOP_SIGNALS
 from trainjob_errors import is_peer_error, summarize, uncaught_exception
@@ -33,13 +32,15 @@ def watch_torchrun() -> None:
 
     def record(summary: str) -> None:
         if current.required and os.getpid() == pid:
-            output.record_death(None, int(time.time()), f"torchrun failed: {summary}")
+            output.record_death(None, f"torchrun failed: {summary}")
 
     def record_exception() -> None:
         with optional("the report of torchrun's failure"):
             error = uncaught_exception()
             if error is not None and (summary := describe_failure(error, current)):
                 record(summary)
+            if error is not None and os.getpid() == pid:
+                output.restore_retried()
 
     def record_exit(call: Exit) -> None:
         record(f"SystemExit: {call.code}")

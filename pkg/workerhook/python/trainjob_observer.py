@@ -79,11 +79,11 @@ def was_killed(pid: int) -> bool:
 
 
 def wait_for_status(pid: int, pidfd: int) -> int:
-    """Before Linux 6.15, it raises an error or returns 0 if torchrun, which polls ten times a second, was faster."""
-    try:
-        with open(f"/proc/{pid}/stat", "rb", buffering=0) as stat:
-            select.select([pidfd], [], [])
-            return parse_status(stat.read())
-    except OSError:
+    """Before Linux 6.15, it returns 0 if torchrun, which polls ten times a second, was faster."""
+    with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb", buffering=0) as stat:
+        select.select([pidfd], [], [])
+        return parse_status(stat.read())
+    with contextlib.suppress(OSError):
         info = fcntl.ioctl(pidfd, PIDFD_GET_INFO, struct.pack(PIDFD_INFO_FORMAT, PIDFD_INFO_EXIT, 0))
         return struct.unpack(PIDFD_INFO_FORMAT, info)[1]
+    return 0

@@ -37,8 +37,18 @@ class AgentTest(ShellTestCase):
         self.assertIsNone(self.pods[0].result)
 
     def test_successful_retry(self):
-        self.run_launcher("torchrun --no-python false; test -s $TRAINJOB_TERMINATION_LOG || exit 1; torchrun --no-python true")
+        train = "torchrun --no-python test -e fixed"
+        self.run_launcher(f"{train}; test -s $TRAINJOB_TERMINATION_LOG || exit 1; touch fixed; {train}")
         self.assertIsNone(self.pods[0].result)
+
+    def test_other_torchrun_after_a_failure(self):
+        self.run_launcher("torchrun --no-python sh -c 'exit $RANK'; torchrun $1 succeed")
+        self.expect_result(0, summary="torchrun failed: rank 1 exited with code 1", required=True)
+
+    def test_retry_that_the_script_stops(self):
+        train = "torchrun --no-python sh -c 'test -e fixed || exit 3; kill 0'"
+        self.run_launcher(f"{train}; touch fixed; {train}", processes=1)
+        self.expect_result(0, summary="torchrun failed: rank 0 exited with code 3", required=True)
 
     def test_stop_by_the_script(self):
         self.run_launcher("torchrun $1 serve &\nuntil [ -e 0 ] && [ -e 1 ]; do sleep 0.1; done\nkill $!\nwait")
