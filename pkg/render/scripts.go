@@ -6,8 +6,8 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/trainjob/pipefail"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/teeguard"
 )
 
 // protectScripts changes the inline scripts that could succeed although their work has not been done.
@@ -23,7 +23,7 @@ func protectScripts(js *jobset.JobSet) {
 
 		protectSDKFunction(main)
 
-		args := pipefail.Add(slices.Concat(main.Command, main.Args))
+		args := teeguard.Add(slices.Concat(main.Command, main.Args))
 		copy(main.Args, args[copy(main.Command, args):])
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/trainjob/pipefail"
+	"github.com/trainjob/controller/pkg/trainjob/teeguard"
 )
 
 func TestProtectScripts(t *testing.T) {
@@ -20,12 +20,12 @@ func TestProtectScripts(t *testing.T) {
 			job := trainJob(func(spec *trainer.TrainJobSpec) { spec.Trainer = overrides.DeepCopy() })
 			node := trainerPod(t, mustRender(t, job, torchRuntime())).Containers[0]
 
-			want := pipefail.Add(slices.Concat(overrides.Command, overrides.Args))
+			want := teeguard.Add(slices.Concat(overrides.Command, overrides.Args))
 			got := slices.Concat(node.Command, node.Args)
-			if !pipefail.IsAdded(got) || !slices.Equal(got, want) || len(node.Args) != len(overrides.Args) {
+			if !teeguard.IsAdded(got) || !slices.Equal(got, want) || len(node.Args) != len(overrides.Args) {
 				t.Errorf("got the command %q and the arguments %q, want %q", node.Command, node.Args, want)
 			}
-			if pipefail.IsAdded(slices.Concat(job.Spec.Trainer.Command, job.Spec.Trainer.Args)) {
+			if teeguard.IsAdded(slices.Concat(job.Spec.Trainer.Command, job.Spec.Trainer.Args)) {
 				t.Error("the TrainJob was modified")
 			}
 		})
@@ -36,8 +36,8 @@ func TestProtectScripts(t *testing.T) {
 		runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Command = []string{"bash", "-c", piped}
 
 		got := mustRender(t, trainJob(), runtime).JobSet.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Command
-		if !pipefail.IsAdded(got) {
-			t.Errorf("got the command %q, want pipefail", got)
+		if !teeguard.IsAdded(got) {
+			t.Errorf("got the command %q, want the guard", got)
 		}
 	})
 

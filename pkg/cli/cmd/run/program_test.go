@@ -3,6 +3,7 @@ package run
 import (
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/fstest"
 )
@@ -45,5 +46,24 @@ func TestWithSlashes(t *testing.T) {
 
 	if got := withSlashes([]string{`.\a\missing.sh`}, dir, '\\'); got[0] != "./a/missing.sh" {
 		t.Errorf("got %q for a missing script, want the form in which it is reported as missing", got)
+	}
+}
+
+func TestListPossibleScripts(t *testing.T) {
+	for name, tc := range map[string]struct {
+		script string
+		want   []possibleScript
+	}{
+		"behind env":         {script: "env A=1 ./tool", want: []possibleScript{{path: "./tool", isExecuted: true}}},
+		"an argument":        {script: "python ./tool", want: []possibleScript{{path: "./tool"}}},
+		"an interpreter":     {script: `nice sh "./my tool"`, want: []possibleScript{{path: "./my tool", isScript: true}}},
+		"a comment":          {script: "echo ./a.sh # ./b.sh"},
+		"the longest script": {script: strings.Repeat("./a.sh\n", 18_000), want: []possibleScript{{path: "./a.sh", isScript: true, isExecuted: true}}},
+	} {
+		got := listPossibleScripts([]string{"bash", "-c", tc.script})
+		got = slices.DeleteFunc(got, func(script possibleScript) bool { return !strings.HasPrefix(script.path, "./") })
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, tc.want)
+		}
 	}
 }

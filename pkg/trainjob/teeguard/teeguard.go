@@ -1,5 +1,5 @@
-// Package pipefail keeps a final tee in a container's inline script from hiding a failure. The script is untrusted.
-package pipefail
+// Package teeguard keeps a final tee in a container's inline script from hiding a failure. The script is untrusted.
+package teeguard
 
 import (
 	"path"
@@ -22,9 +22,6 @@ import (
 const suffix = "\n\n" + `(set -- "$?" "${PIPESTATUS[0]}"; ` +
 	`[ "$1" != 0 ] || [ "${` + trainer.EnvIgnoreErrors + `-}" = true ] || shift; exit "$1") && :`
 
-// legacyPrefix precedes the pipeline in the pods of earlier releases.
-const legacyPrefix = `{ [ "${` + trainer.EnvIgnoreErrors + `-}" = true ] || set -o pipefail; } && `
-
 // Add returns a container's command line in which an inline bash script that ends in
 // PROGRAM | tee FILE exits with the code of that program. It returns any other command line
 // unchanged, as it does a script that would become too long to start. It never modifies args.
@@ -37,16 +34,12 @@ func Add(args []string) []string {
 	if !isBash || !strings.Contains(args[index], "tee") {
 		return args
 	}
-	// The script's author has made a choice.
-	if contains(args, "pipefail") || contains(args, trainer.EnvIgnoreErrors) {
-		return args
-	}
 
-	file, err := parse(unescape(args[index]))
+	file, err := shell.Parse(shell.Unescape(args[index]))
 	if err != nil || len(file.Stmts) == 0 {
 		return args
 	}
-	if !hidesFailure(file, lastCommand(file.Stmts[len(file.Stmts)-1])) {
+	if !hidesFailure(file, lastCommand(file.Stmts[len(file.Stmts)-1])) || hasMadeChoice(args, index) {
 		return args
 	}
 
@@ -58,17 +51,30 @@ func Add(args []string) []string {
 	return slices.Replace(slices.Clone(args), index, index+1, changed)
 }
 
+// hasMadeChoice reports whether the author of the script in args[index] turns pipefail on or off, or
+// sets the opt-out. A comment or a message that only names them is no choice.
+func hasMadeChoice(args []string, index int) bool {
+	line := shell.Read(args)
+	setsOptOut := func(word string) bool { return strings.HasPrefix(word, trainer.EnvIgnoreErrors+"=") }
+	setsOption := func(call shell.Call) bool {
+		isBuiltin := slices.Contains([]string{"eval", "set", "shopt"}, call.Args[0])
+		return isBuiltin && strings.Contains(strings.Join(call.Args, " "), "pipefail")
+	}
+
+	return slices.Contains(args[:index], "pipefail") || slices.ContainsFunc(line.Calls, setsOption) || slices.ContainsFunc(line.Words, setsOptOut)
+}
+
 // closeHereDocument appends the delimiter of a here-document that reaches the end of a script. bash
 // only warns about that, and would take any further line for its content.
 func closeHereDocument(script string, file *syntax.File) string {
-	longer, err := parse(unescape(script) + "\n\n:")
+	longer, err := shell.Parse(shell.Unescape(script) + "\n\n:")
 	if err != nil || len(longer.Stmts) > len(file.Stmts) {
 		return script
 	}
 
 	for _, redirect := range slices.Backward(findAll[*syntax.Redirect](file)) {
 		if redirect.Op == syntax.Hdoc || redirect.Op == syntax.DashHdoc {
-			return strings.TrimSuffix(script, "\n") + "\n" + strings.TrimPrefix(literal(redirect.Word.Parts), `\`)
+			return strings.TrimSuffix(script, "\n") + "\n" + strings.TrimPrefix(shell.Literal(redirect.Word), `\`)
 		}
 	}
 
@@ -87,11 +93,7 @@ func Remove(args []string) []string {
 
 // IsAdded reports whether Add has changed a command line. It does not parse the script.
 func IsAdded(args []string) bool {
-	return contains(args, suffix) || contains(args, legacyPrefix)
-}
-
-func contains(args []string, text string) bool {
-	return slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, text) })
+	return slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, suffix) })
 }
 
 // lastCommand returns the end of a list such as cd src && make, or else the statement itself.
@@ -117,7 +119,9 @@ func hidesFailure(file *syntax.File, statement *syntax.Stmt) bool {
 	}
 
 	// A longer pipeline, or one in a group or a function, often ends in such a filter.
-	hasPipe := func(part *syntax.Stmt) bool { return slices.ContainsFunc(findAll[*syntax.BinaryCmd](part), isPipe) }
+	hasPipe := func(part *syntax.Stmt) bool {
+		return slices.ContainsFunc(findAll[*syntax.BinaryCmd](part), shell.IsPipe)
+	}
 
 	return !hasPipe(source) && !slices.ContainsFunc(findOutermost(file, isFunction), hasPipe)
 }
@@ -138,16 +142,12 @@ func pipedToTee(statement *syntax.Stmt) *syntax.Stmt {
 	case *syntax.TimeClause:
 		return pipedToTee(command.Stmt)
 	case *syntax.BinaryCmd:
-		if sink, ok := command.Y.Cmd.(*syntax.CallExpr); ok && isPipe(command) && program(sink) == "tee" {
+		if sink, ok := command.Y.Cmd.(*syntax.CallExpr); ok && shell.IsPipe(command) && program(sink) == "tee" {
 			return command.X
 		}
 	}
 
 	return nil
-}
-
-func isPipe(command *syntax.BinaryCmd) bool {
-	return command.Op == syntax.Pipe || command.Op == syntax.PipeAll
 }
 
 // stopsEarly reports whether a script may send a signal to one of the commands.
@@ -191,7 +191,7 @@ func timeoutVariables(file *syntax.File) sets.Set[string] {
 		if assignment.Name == nil || value == nil {
 			continue
 		}
-		if first, _, _ := strings.Cut(literal(value.Parts), " "); path.Base(first) == "timeout" {
+		if first, _, _ := strings.Cut(shell.Literal(value), " "); path.Base(first) == "timeout" {
 			names.Insert(assignment.Name.Value)
 		}
 	}

@@ -1,4 +1,4 @@
-package pipefail
+package teeguard
 
 import (
 	"errors"
@@ -30,7 +30,7 @@ func runInContainer(t *testing.T, args []string, env ...string) (int, string) {
 	return command.ProcessState.ExitCode(), string(output)
 }
 
-func TestAddPipefail(t *testing.T) {
+func TestAdd(t *testing.T) {
 	const crash = `sh -c 'echo step 1; exit 3'`
 
 	for script, want := range map[string]int{
@@ -46,6 +46,12 @@ func TestAddPipefail(t *testing.T) {
 		"sh <<'EOF' | tee log\nexit 3\nEOF":                                3,
 		crash + ` "$(echo a | wc -l)" | tee log`:                           3,
 		`sh -c 'kill -SEGV $$$$' | tee log`:                                139,
+
+		"# set -o pipefail\n" + crash + " | tee log":                3,
+		crash + " | tee log # TRAINJOB_IGNORE_ERRORS=true":          3,
+		"echo 'set -o pipefail' pipefail; " + crash + " | tee log":  3,
+		"echo TRAINJOB_IGNORE_ERRORS=true; " + crash + " | tee log": 3,
+		crash + " --note 'no pipefail' | tee pipefail.log":          3,
 
 		"false && pkill no-such-name; " + crash + " | tee log":          3,
 		`limit="timeout 5"; $limit true; ` + crash + " $HOME | tee log": 3,
@@ -84,6 +90,8 @@ func TestAddPipefail(t *testing.T) {
 		crash + " | tee log &":                                              0,
 		"false; echo $? | tee log":                                          0,
 		"set +o pipefail; " + crash + " | tee log":                          0,
+		"eval 'set +o pipefail'; " + crash + " | tee log":                   0,
+		"env TRAINJOB_IGNORE_ERRORS=true " + crash + " | tee log":           0,
 		"TRAINJOB_IGNORE_ERRORS=true " + crash + " | tee log":               0,
 		"false && pkill no-such-name & " + crash + " | tee log":             0,
 		"echo trained > log; grep warning log | tee warnings":               0,
@@ -112,7 +120,7 @@ func TestAddPipefail(t *testing.T) {
 	}
 }
 
-func TestPipefailStaysInPipeline(t *testing.T) {
+func TestGuardStaysInPipeline(t *testing.T) {
 	// With the option, this healthy script fails, because yes loses its reader.
 	const setUp = `echo 'set -e; N=$$(yes | head -1); echo trained' >run.sh; `
 
@@ -133,7 +141,7 @@ func TestPipefailStaysInPipeline(t *testing.T) {
 	}
 }
 
-func TestPipefailInLoginShell(t *testing.T) {
+func TestGuardInLoginShell(t *testing.T) {
 	home := t.TempDir()
 	if err := os.WriteFile(filepath.Join(home, ".bash_logout"), []byte("false\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -157,13 +165,7 @@ func TestLongestScriptStarts(t *testing.T) {
 	}
 }
 
-func TestHasPipefailOfEarlierRelease(t *testing.T) {
-	if !IsAdded([]string{"bash", "-c", `cd src && { [ "${TRAINJOB_IGNORE_ERRORS-}" = true ] || set -o pipefail; } && train | tee log`}) {
-		t.Error("Got false, want true")
-	}
-}
-
-func TestAddPipefailFindsScript(t *testing.T) {
+func TestAddFindsScript(t *testing.T) {
 	for command, want := range map[string]bool{
 		"/bin/bash -lc":                        true,
 		"bash --login -e -o xtrace -c --":      true,
@@ -179,21 +181,7 @@ func TestAddPipefailFindsScript(t *testing.T) {
 	}
 }
 
-func TestDeepNesting(t *testing.T) {
-	for _, unit := range []string{"( ", "$(", "{ ", `"${a:-`, "if ", "a && ", "a | "} {
-		const end = "a | tee log"
-		if _, err := parse(strings.Repeat(unit, 5000) + end); !errors.Is(err, errTooComplex) {
-			t.Errorf("Got error %v for a repetition of %q, want %v", err, unit, errTooComplex)
-		}
-
-		// The parser's own limit of 10,000 levels can apply first.
-		if _, err := parse(strings.Repeat(unit, (shell.MaxArgumentBytes-len(end))/len(unit)) + end); err == nil {
-			t.Errorf("Got no error for the longest repetition of %q", unit)
-		}
-	}
-}
-
-func FuzzAddPipefail(f *testing.F) {
+func FuzzAdd(f *testing.F) {
 	f.Add("cd $$(pwd) && time train <<EOF 2>&1 | tee log\n$$a\nEOF")
 	f.Add("f() { a; }; if b; then c; fi; f |& tee")
 	f.Fuzz(func(t *testing.T, script string) {
