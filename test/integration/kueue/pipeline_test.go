@@ -3,9 +3,11 @@ package kueue
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -69,4 +71,36 @@ func TestPipeline(t *testing.T) {
 		t.Errorf("got %d pods after the requeue, want only the upload's", len(pods))
 	}
 	completeAfterRestarts(t, namespace, 2)
+}
+
+// Kubeflow Trainer's runtimes have no backoffLimit.
+func TestPipelineWithoutBackoffLimit(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+
+	upload := builders.ReplicatedJob("upload", "", "upload")
+	upload.DependsOn = []jobset.DependsOn{{Name: "node", Status: jobset.DependencyComplete}}
+	spec := builders.TorchSpec()
+	spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, upload)
+	for _, name := range []string{"node", "upload"} {
+		spec = harness.WithPodAnnotation(spec, name, cluster.HoldAnnotation, cluster.HoldRunning)
+	}
+	env.NewRuntime(t, namespace, withCPU(spec, "100m"))
+	createQueuedTrainJob(t, namespace, "a")
+
+	t.Log("Training outlasts the timeout, although the upload does not exist")
+	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Timeout)
+	expectStaysReady(t, namespace)
+
+	t.Log("So does the upload")
+	env.ReleasePods(t, namespace, "a", "node")
+	harness.Eventually(t, 2*harness.Timeout, func() string {
+		if message := env.TrainJob(t, namespace, "a").Status.Message; !strings.Contains(message, `"upload" are ready`) {
+			return "the upload does not run: " + message
+		}
+		return ""
+	})
+	expectStaysReady(t, namespace)
+	completeTrainJob(t, namespace, "a")
 }

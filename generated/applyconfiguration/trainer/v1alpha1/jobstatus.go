@@ -11,7 +11,7 @@ package v1alpha1
 type JobStatusApplyConfiguration struct {
 	// name is the name of the replicated job.
 	Name *string `json:"name,omitempty"`
-	// ready is the number of Jobs whose pods are all ready or completed. In a Kueue queue, a TrainJob with a backoffLimit also
+	// ready is the number of Jobs whose pods are all ready or completed. In a Kueue queue, a TrainJob also
 	// counts the Jobs that wait to run after training.
 	Ready *int32 `json:"ready,omitempty"`
 	// succeeded is the number of Jobs that completed. In a Kueue queue, a TrainJob with a backoffLimit counts them as ready
