@@ -73,10 +73,9 @@ func extractVolumeClaims(js *jobset.JobSet, job *trainer.TrainJob) ([]*corev1.Pe
 	for _, policy := range js.Spec.VolumeClaimPolicies {
 		for i := range policy.Templates {
 			claim := newVolumeClaim(job, &policy.Templates[i])
-			switch workload := multiKueueWorkload(job); {
-			case workload != "" && policy.RetentionPolicy == nil:
-				// MultiKueue deletes its copy of a TrainJob as soon as it finishes, before the user can fetch the results.
-				metav1.SetMetaDataAnnotation(&claim.ObjectMeta, trainer.AnnotationMultiKueueWorkload, workload)
+			switch {
+			case outlivesCopy(policy, job):
+				metav1.SetMetaDataAnnotation(&claim.ObjectMeta, trainer.AnnotationMultiKueueWorkload, multiKueueWorkload(job))
 			case trainjob.DeletesClaims(policy):
 				claim.OwnerReferences = []metav1.OwnerReference{trainjob.OwnerReference(job)}
 			}
@@ -89,7 +88,7 @@ func extractVolumeClaims(js *jobset.JobSet, job *trainer.TrainJob) ([]*corev1.Pe
 	}
 	if len(claims) > maxVolumeClaims {
 		err := field.TooMany(volumeClaimPoliciesPath, len(claims), maxVolumeClaims)
-		err.Detail += " in all of its templates lists, because the TrainJob has a backoffLimit"
+		err.Detail += " in all of its templates lists, because the TrainJob has a backoffLimit or uses MultiKueue"
 		return nil, field.ErrorList{err}
 	}
 
@@ -105,6 +104,16 @@ func extractVolumeClaims(js *jobset.JobSet, job *trainer.TrainJob) ([]*corev1.Pe
 	}
 
 	return claims, nil
+}
+
+// outlivesCopy reports whether the claims of a policy stay by default. MultiKueue deletes its copy of a
+// TrainJob as soon as it finishes, before the user can fetch the results.
+func outlivesCopy(policy jobset.VolumeClaimPolicy, job *trainer.TrainJob) bool {
+	return policy.RetentionPolicy == nil && multiKueueWorkload(job) != ""
+}
+
+func hasClaimsThatOutliveCopy(js *jobset.JobSet, job *trainer.TrainJob) bool {
+	return slices.ContainsFunc(js.Spec.VolumeClaimPolicies, func(policy jobset.VolumeClaimPolicy) bool { return outlivesCopy(policy, job) })
 }
 
 // multiKueueWorkload returns the name of the Workload for which MultiKueue has created a TrainJob in a

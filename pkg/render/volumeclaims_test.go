@@ -51,6 +51,12 @@ func TestVolumeClaims(t *testing.T) {
 			if owners := mustRender(t, job, runtime).VolumeClaims[0].OwnerReferences; (len(owners) == 0) != tc.retained {
 				t.Errorf("%s: got owners %v, want retained: %t", name, owners, tc.retained)
 			}
+
+			runtime.Spec.RunPolicy = nil
+			claims := mustRender(t, job, runtime).VolumeClaims
+			if retained := len(claims) == 1 && len(claims[0].OwnerReferences) == 0; retained != tc.retained {
+				t.Errorf("%s: got the claims %v without a backoffLimit, want retained: %t", name, claims, tc.retained)
+			}
 		}
 	})
 	t.Run("JobSet creates the claims without a backoffLimit", func(t *testing.T) {

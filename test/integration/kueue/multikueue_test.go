@@ -71,10 +71,11 @@ func TestMultiKueueDispatch(t *testing.T) {
 		worker.ReleasePods(t, namespace, "a", "")
 		waitForMirroredCondition(t, namespace, trainer.TrainJobComplete)
 	})
-	t.Run("the claim outlives the copy, and only the same TrainJob reuses it", func(t *testing.T) {
+	// The claim outlives the copy, and only the same TrainJob reuses it.
+	testClaim := func(t *testing.T, spec trainer.TrainingRuntimeSpec) {
 		t.Parallel()
 		worker.ProvisionVolumes(t)
-		namespace := createMultiKueueNamespace(t, worker, harness.WithBackoffLimit(withClaim(*held.DeepCopy()), 1))
+		namespace := createMultiKueueNamespace(t, worker, spec)
 		getClaim := func() *corev1.PersistentVolumeClaim {
 			claim, err := worker.Core.CoreV1().PersistentVolumeClaims(namespace).Get(t.Context(), "checkpoints-a", metav1.GetOptions{})
 			harness.Must(t, err)
@@ -105,7 +106,9 @@ func TestMultiKueueDispatch(t *testing.T) {
 			return ""
 		})
 		worker.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonVolumeClaimConflict, 2*harness.Timeout)
-	})
+	}
+	t.Run("a claim stays", func(t *testing.T) { testClaim(t, harness.WithBackoffLimit(withClaim(*held.DeepCopy()), 1)) })
+	t.Run("a claim stays without a backoffLimit", func(t *testing.T) { testClaim(t, withClaim(*held.DeepCopy())) })
 	t.Run("an evicted TrainJob is dispatched again, and deleting it deletes the copy", func(t *testing.T) {
 		t.Parallel()
 		namespace := createMultiKueueNamespace(t, worker, held)
