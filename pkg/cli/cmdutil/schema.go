@@ -66,32 +66,36 @@ func lazySchema(kind string) func() (*crdSchema, error) {
 	})
 }
 
-// HasSchema reports whether a kind is one of those that ValidateSchema accepts.
+// HasSchema reports whether a kind is one of those that ApplySchema accepts.
 func HasSchema(kind string) bool { return crdSchemas[kind] != nil }
 
-// ValidateSchema checks a JSON document against the CRD of its kind, as the API server does when an
-// object with the given name is created.
-func ValidateSchema(kind, name string, document []byte) error {
+// ApplySchema returns a JSON document with the defaults of its CRD, or an error if that CRD rejects it. The
+// API server does the same when an object with the given name is created.
+func ApplySchema(kind, name string, document []byte) ([]byte, error) {
 	s, err := crdSchemas[kind]()
 	if err != nil {
-		return fmt.Errorf("failed to load the CRD: %w", err)
+		return nil, fmt.Errorf("failed to load the CRD: %w", err)
 	}
 
 	var object map[string]any
 	if err := utiljson.Unmarshal(document, &object); err != nil {
-		return err
+		return nil, err
 	}
 
 	delete(object, "status")
-	object["metadata"] = map[string]any{"name": name} // The rules can read only the name, which may be generated.
 	defaulting.PruneNonNullableNullsWithoutDefaults(object, s.structural)
 	defaulting.Default(object, s.structural)
+	defaulted, err := utiljson.Marshal(object)
+	if err != nil {
+		return nil, err
+	}
 
+	object["metadata"] = map[string]any{"name": name} // The rules can read only the name, which may be generated.
 	errs := validation.ValidateCustomResource(nil, object, s.openAPI)
 	errs = append(errs, listtype.ValidateListSetsAndMaps(nil, s.structural, object)...)
 	if len(errs) == 0 { // The rules assume that the object matches the schema.
 		errs, _ = s.rules.Validate(context.Background(), nil, s.structural, object, nil, celconfig.RuntimeCELCostBudget)
 	}
 
-	return errs.ToAggregate()
+	return defaulted, errs.ToAggregate()
 }

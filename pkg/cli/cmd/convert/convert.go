@@ -191,7 +191,7 @@ func validateSchema(kind, name string, object any) error {
 	if err != nil {
 		return err
 	}
-	if err := cmdutil.ValidateSchema(kind, name, document); err != nil {
+	if _, err := cmdutil.ApplySchema(kind, name, document); err != nil {
 		return fmt.Errorf("in the %s, %w", kind, err)
 	}
 
