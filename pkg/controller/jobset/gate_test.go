@@ -10,6 +10,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
@@ -132,6 +133,20 @@ func TestGate(t *testing.T) {
 
 		f.expectHeld()
 		f.ExpectEvents(`Warning QuotaExceeded In this attempt, replicated job "upload" can start before`, "Normal JobSetCreated")
+	})
+
+	runWithFixture(t, "gets the last place in a quota before the CA bundle", func(t *testing.T, f *fixture) {
+		f.c.progress = &ProgressServer{URL: "https://progress", CABundle: func() string { return "bundle" }}
+		f.createTrainJob(gatedSpec())
+		f.Before(create, func() error {
+			f.Fail(create, ct.ErrQuota)
+			return nil
+		})
+		f.sync(create, create, createJobSet, writeStatus)
+
+		ct.Expect(t, "CA bundle", nil, f.configMap(render.CABundleConfigMapName("a")))
+		ct.Expect(t, "gate", gateClosed, stateOfGate(f.gate()))
+		f.expectHeld("export", "upload")
 	})
 
 	runWithFixture(t, "is not added to a JobSet from an earlier release", func(_ *testing.T, f *fixture) {
