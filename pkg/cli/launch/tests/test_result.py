@@ -85,6 +85,11 @@ class ResultTest(PodTest):
         self.assertEqual(self.message.read_text(), result)
         self.assertEqual((self.record()["attempts"][0]["error"], self.record()["metrics"]), ("ValueError: x", {}))
 
+    def test_hidden_loss_of_an_elastic_peer(self):
+        result = 'trainjob-hook/v1 {"kind": "PeerError", "time": 1, "required": true}\nConnection closed by peer'
+        self.run_pod("a", f"{WRITE}; printf %s '{result}' > {self.message}")
+        self.assertEqual((self.record()["attempts"][0]["error"], self.record()["metrics"]), ("Connection closed by peer", {}))
+
     def test_metrics_fit_behind_a_tolerated_error(self):
         result = 'trainjob-hook/v1 {"kind": "Exception", "time": 1}\nValueError: x\n' + "y" * 1500
         values = json.dumps({f"a_rather_long_name_{i}": i / 7 for i in range(60)})

@@ -153,7 +153,7 @@ def find_hidden_crash(message: bytes) -> str:
         if message.startswith(HOOK_HEADER):
             line, summary, *_ = message[len(HOOK_HEADER) :].decode(errors="replace").split("\n")
             header = json.loads(line)
-            if header.get("required") and header.get("time") and header.get("kind") != "PeerError":
+            if header.get("required") and header.get("time"):
                 return summary or "training has crashed"
     return ""
 
