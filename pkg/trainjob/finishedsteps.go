@@ -26,9 +26,9 @@ func IncludesTraining(js *jobset.JobSet, finished []string) bool {
 // has exceeded its deadline there.
 const MessageTrainingFinished = "Training has finished"
 
-// HasTrained reports whether a status shows that training has finished, in a TrainJob in which a
-// step such as an upload follows it. Unlike IncludesTraining, it needs no JobSet.
-func HasTrained(status *trainer.TrainJobStatus, runtime *trainer.TrainingRuntimeSpec) bool {
+// IsTrainingConfirmed reports whether a status shows for certain that training has finished, in a
+// TrainJob in which a step such as an upload follows it. spec is that of the JobSet or of the runtime.
+func IsTrainingConfirmed(status *trainer.TrainJobStatus, spec *jobset.JobSetSpec) bool {
 	var finished []string
 	if status.FinishedSteps != nil {
 		finished = status.FinishedSteps.ReplicatedJobs
@@ -43,7 +43,7 @@ func HasTrained(status *trainer.TrainJobStatus, runtime *trainer.TrainingRuntime
 		}
 	}
 
-	return IncludesTraining(&jobset.JobSet{Spec: runtime.Template.Spec}, finished)
+	return IncludesTraining(&jobset.JobSet{Spec: *spec}, finished)
 }
 
 // AnnotationTrainingFinished is "true" on a JobSet that omits training.

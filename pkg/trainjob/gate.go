@@ -66,9 +66,3 @@ func StepsToGate(js *jobset.JobSet) []string {
 
 // HasGate reports whether a JobSet was created with a gate.
 func HasGate(js *jobset.JobSet) bool { return js.Annotations[AnnotationGate] != "" }
-
-// IsTrainingConfirmed reports whether a status records that the training of a JobSet has finished,
-// which opens its gate.
-func IsTrainingConfirmed(status *trainer.TrainJobStatus, js *jobset.JobSet) bool {
-	return IncludesTraining(js, RecordedSteps(status, js))
-}

@@ -91,11 +91,11 @@ func (c *Controller) enforceDeadline(ctx context.Context, job *trainer.TrainJob,
 	}
 	observed.Decision.Succeeded = observed.Decision.Succeeded || unreported == recovery.AwaitsJobs
 
-	// HasTrained gets a new status, because the TrainJob's can be behind after an outage of the controller.
+	// The message is based on a new status, because the TrainJob's can be behind after an outage of the controller.
 	message := c.deadlineMessage(job, now)
 	if unreported == recovery.AwaitsSidecars {
 		message = "The main containers have succeeded, but a sidecar was still running five minutes after the deadline. " + message
-	} else if trainjob.HasTrained(jobstatus.Next(job, observed, now), o.runtime) {
+	} else if trainjob.IsTrainingConfirmed(jobstatus.Next(job, observed, now), &o.runtime.Template.Spec) {
 		message = trainjob.MessageTrainingFinished + ", but a later step has not. " + message
 	}
 	observed.Failure = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: message}

@@ -60,8 +60,11 @@ func (c *Controller) syncGate(ctx context.Context, o *observation) error {
 		return nil
 	}
 
+	// The status can be that of an earlier JobSet, as when training runs again on a new claim.
+	isCurrent := len(trainjob.RecordedSteps(&o.job.Status, o.jobSet)) > 0
+
 	desired := gateClosed
-	if trainjob.IsTrainingConfirmed(&o.job.Status, o.jobSet) {
+	if isCurrent && trainjob.IsTrainingConfirmed(&o.job.Status, &o.jobSet.Spec) {
 		desired = gateOpen
 	}
 	if gate := c.caches.ConfigMap(o.job.Namespace, trainjob.GateName(o.job)); gate != nil && stateOfGate(gate) == desired {
