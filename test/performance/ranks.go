@@ -18,7 +18,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
-	"github.com/trainjob/controller/pkg/workerhook"
+	"github.com/trainjob/controller/pkg/trainjob/termination"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/podstatus"
 )
@@ -135,12 +135,12 @@ func (env *environment) failPods(ctx context.Context, pods []*corev1.Pod) (strin
 		peerError = "torch.distributed.DistBackendError: NCCL error: remote process exited or there was a network error"
 	)
 	exitTime := metav1.Now()
-	if err := env.failPod(ctx, pods[0], workerhook.KindException, exception, exitTime); err != nil {
+	if err := env.failPod(ctx, pods[0], termination.KindException, exception, exitTime); err != nil {
 		return "", err
 	}
 	peers := pods[1:]
 	return pods[0].Name, env.parallelize(ctx, len(peers), func(ctx context.Context, i int) error {
-		return env.failPod(ctx, peers[i], workerhook.KindPeerError, peerError, exitTime)
+		return env.failPod(ctx, peers[i], termination.KindPeerError, peerError, exitTime)
 	})
 }
 
@@ -151,7 +151,7 @@ const tracebackFrame = `  File "/opt/conda/lib/python3.12/site-packages/torch/nn
 
 // failPod reports the exit of a pod's container as its kubelet would, with a termination message from the worker hook. The
 // Job may have deleted the pod by now, so the pod is held until this request.
-func (env *environment) failPod(ctx context.Context, pod *corev1.Pod, kind workerhook.Kind, summary string, exitTime metav1.Time) error {
+func (env *environment) failPod(ctx context.Context, pod *corev1.Pod, kind termination.Kind, summary string, exitTime metav1.Time) error {
 	header := fmt.Sprintf(`trainjob-hook/v1 {"kind": %q, "rank": %d, "time": %d}`, kind, podinfo.Index(pod)*gpusPerNode, exitTime.Unix())
 	traceback := "Traceback (most recent call last):\n" + strings.Repeat(tracebackFrame, 12) + summary
 	patch, err := exitPatch(pod, header+"\n"+summary+"\n"+traceback, exitTime)

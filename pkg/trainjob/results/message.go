@@ -9,11 +9,12 @@ import (
 	"unicode/utf8"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob/termination"
 	"github.com/trainjob/controller/pkg/util/redact"
 	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
-const header = "trainjob-metrics/v1"
+const header = termination.MetricsHeader
 
 // Result is what a training container that has succeeded reports in its termination message. The
 // training code can write anything there, so a Result must only affect its own TrainJob.
@@ -22,13 +23,6 @@ type Result struct {
 	Metrics []trainer.Metric
 	// Warning describes what Metrics lacks, or is "". It has no secrets or control characters.
 	Warning string
-}
-
-// TrimResult returns a termination message without its result. What remains can be the worker hook's.
-func TrimResult(message string) string {
-	before, _, _ := strings.Cut(message, header)
-
-	return before
 }
 
 // Parse returns the result in a termination message, or nil if it has none. It keeps the values that

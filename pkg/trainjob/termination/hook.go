@@ -1,4 +1,4 @@
-package workerhook
+package termination
 
 import (
 	"encoding/json"
@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	headerPrefix   = "trainjob-hook/v1 "
-	maxHeaderBytes = 256
+	hookPrefix         = "trainjob-hook/v1 "
+	maxHookHeaderBytes = 256
 )
 
-// Kind is the type of a Result.
+// Kind is the type of a HookResult.
 type Kind string
 
 const (
@@ -27,9 +27,9 @@ const (
 	KindHang Kind = "Hang"
 )
 
-// Result is what the hook has written to a termination message. The training code can write
-// anything there, so a Result must only affect its own TrainJob.
-type Result struct {
+// HookResult is what the worker hook has written to a termination message. The training code can write
+// anything there, so a HookResult must only affect its own TrainJob.
+type HookResult struct {
 	Kind Kind `json:"kind"`
 	// Rank is the global rank of the process that raised the exception or hangs, or nil if it is unknown.
 	Rank *int32 `json:"rank"`
@@ -43,22 +43,22 @@ type Result struct {
 	// Since is when a hang began, in seconds since the Unix epoch, or 0.
 	Since int64 `json:"since"`
 	// Required is true if the failure counts even if the container exits with code 0. It is false if the
-	// user, a shell script or a Python driver tolerates it.
+	// user, a shell script or a Python driver tolerates it, and for a lost peer, except in elastic pod 0.
 	Required bool `json:"required"`
 	// Message is a summary line, followed by the traceback if there is one. It is not validated or truncated.
 	Message string `json:"-"`
 }
 
-// ParseResult returns the result in a container's termination message, or nil if the message has no
+// ParseHookResult returns the result in a container's termination message, or nil if the message has no
 // valid header.
-func ParseResult(message string) *Result {
-	rest, found := strings.CutPrefix(message, headerPrefix)
+func ParseHookResult(message string) *HookResult {
+	rest, found := strings.CutPrefix(message, hookPrefix)
 	header, text, _ := strings.Cut(rest, "\n")
-	if !found || len(header) > maxHeaderBytes {
+	if !found || len(header) > maxHookHeaderBytes {
 		return nil
 	}
 
-	result := &Result{Message: strings.TrimSpace(text)}
+	result := &HookResult{Message: strings.TrimSpace(text)}
 	if err := json.Unmarshal([]byte(header), result); err != nil {
 		return nil
 	}
