@@ -154,6 +154,42 @@ func TestRecoveryOfHiddenCrash(t *testing.T) {
 	}
 }
 
+func TestRecoveryOfCrashBeforeAnotherTorchrun(t *testing.T) {
+	skipIfRecoveryTestsDisabled(t)
+	// The pause keeps a pod from joining the rendezvous of the previous torchrun in the other pod.
+	const pause = "sleep 10"
+
+	for name, script := range map[string]string{
+		"Evaluation":     "cp train.py /tmp/evaluate.py; torchrun train.py raise; " + pause + "; torchrun /tmp/evaluate.py",
+		"SeedInArgument": "for mode in raise succeed; do torchrun train.py $mode; " + pause + "; done",
+		"SeedInVariable": "for seed in 1 2; do SEED=$seed torchrun train.py once; " + pause + "; done",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newResults(t, script, withBackoffLimit(0))
+			r.submit()
+			r.expectResult(trainer.TrainJobFailed, trainedModel, "ValueError: bad batch at train.py:", "rank 1", optOut)
+		})
+	}
+
+	for name, script := range map[string]string{
+		"Retry":    "for try in 1 2; do torchrun --master-port 2960$try train.py once && break; done; echo done",
+		"Fallback": "torchrun train.py once || { " + pause + "; BATCH=8 torchrun train.py once; }; echo done",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newResults(t, script, withBackoffLimit(0))
+			r.submit()
+			if status := r.expectResult(trainer.TrainJobComplete, trainedModel); status.Reason == trainer.ReasonErrorIgnored {
+				t.Errorf("got the warning %q, want none", status.Message)
+			}
+			if _, err := os.Stat(filepath.Join(r.dir(), "crashed")); err != nil {
+				t.Errorf("the first torchrun has not crashed: %v", err)
+			}
+		})
+	}
+}
+
 func TestRecoveryOfToleratedFailure(t *testing.T) {
 	skipIfRecoveryTestsDisabled(t)
 

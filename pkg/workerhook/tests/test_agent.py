@@ -5,7 +5,7 @@ import sys
 import tarfile
 import zipapp
 
-from cluster import SOURCE
+from cluster import SOURCE, on_demand
 from test_required import ShellTestCase
 
 
@@ -41,10 +41,12 @@ class AgentTest(ShellTestCase):
         self.run_launcher(f"{train}; test -s $TRAINJOB_TERMINATION_LOG || exit 1; touch fixed; {train}")
         self.assertIsNone(self.pods[0].result)
 
+    @on_demand
     def test_other_torchrun_after_a_failure(self):
         self.run_launcher("torchrun --no-python sh -c 'exit $RANK'; torchrun $1 succeed")
         self.expect_result(0, summary="torchrun failed: rank 1 exited with code 1", required=True)
 
+    @on_demand
     def test_retry_that_the_script_stops(self):
         train = "torchrun --no-python sh -c 'test -e fixed || exit 3; kill 0'"
         self.run_launcher(f"{train}; touch fixed; {train}", processes=1)

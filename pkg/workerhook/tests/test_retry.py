@@ -56,10 +56,12 @@ class RetryTest(ShellTestCase):
         self.run_inline("torchrun $1 train raise; torchrun $1 evaluate succeed")
         self.expect_result(0, error="ValueError: train 0", required=True)
 
+    @on_demand
     def test_first_of_two_crashes(self):
         self.run_lines("torchrun $1 train die", "torchrun $1 evaluate raise")
         self.expect_result(0, summary="Rank 1 died of signal 9 (Killed)", required=True)
 
+    @on_demand
     def test_seed_in_a_variable(self):
         self.run_lines("for seed in 1 2; do SEED=$seed torchrun $1 train raise succeed; done")
         self.expect_result(0, error="ValueError: train 0", required=True)
@@ -68,6 +70,7 @@ class RetryTest(ShellTestCase):
         self.run_lines("for try in 1 2 3 4; do torchrun --rdzv-id $try $1 train raise die native && break; done")
         self.expect_no_result("train-1-2")
 
+    @on_demand
     def test_retry_as_the_last_command(self):
         self.run_inline("torchrun $1 train raise succeed; torchrun $1 train raise succeed")
         self.expect_no_result("train-1-1")
@@ -80,15 +83,18 @@ class RetryTest(ShellTestCase):
         self.run_lines("for try in 1 2; do torchrun $1 train raise stop; done", processes=1)
         self.expect_result(0, error="ValueError: train 0", required=True)
 
+    @on_demand
     def test_retry_that_loses_a_peer_after_the_first_worker_has_succeeded(self):
         prefix = self.delay_rank(1, until="[ ! -e train-1-0 ] || [ -e train-0-1 ]")
         self.run_lines("for try in 1 2; do torchrun $1 train raise peer; done", prefix=prefix)
         self.expect_result(0, kind="Exit", required=True)
 
+    @on_demand
     def test_retry_of_only_the_first_crash(self):
         self.run_lines("torchrun $1 a raise succeed", "torchrun $1 b raise", "torchrun $1 a raise succeed")
         self.expect_result(0, summary="A worker of an earlier torchrun has failed, and no retry has succeeded", required=True)
 
+    @on_demand
     def test_retry_of_both_crashes(self):
         self.run_lines("for try in 1 2; do torchrun $1 a raise succeed; torchrun $1 b die succeed; done")
         self.expect_no_result("b-1-1")
@@ -108,10 +114,12 @@ class RetryTest(ShellTestCase):
         self.run_lines(f"{train} || BATCH=8 {train}")
         self.expect_no_result("train-1-2")
 
+    @on_demand
     def test_evaluation_after_a_failed_fallback(self):
         self.run_lines("torchrun $1 train raise raise || BATCH=8 torchrun $1 train raise raise", "torchrun $1 evaluate succeed")
         self.expect_result(0, error="ValueError: train 1", required=True)
 
+    @on_demand
     def test_crash_beside_another_torchrun(self):
         wait = "until [ -e a-1-0 ]; do sleep 0.1; done"
         self.run_lines("torchrun $1 a serve &", wait, f"torchrun --master-port {self.reserve_port()} $1 b raise", "touch end", "wait")
@@ -125,10 +133,12 @@ class RetryTest(ShellTestCase):
         self.run_lines("torchrun $1 train peer", "torchrun $1 evaluate succeed", **ELASTIC)
         self.expect_result(0, kind="PeerError", required=True)
 
+    @on_demand
     def test_restart_after_a_lost_peer_in_the_first_elastic_pod(self):
         self.run_lines("torchrun --max-restarts=1 $1 train peer succeed", **ELASTIC)
         self.expect_no_result("train-0-1")
 
+    @on_demand
     def test_lost_peer_under_timeout_in_the_first_elastic_pod(self):
         self.run_lines("timeout 3600 torchrun $1 train peer", **ELASTIC)
         self.expect_result(0, kind="PeerError", required=None)

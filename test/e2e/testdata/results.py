@@ -1,7 +1,7 @@
 """Trains for ten steps, and saves model-RANK.pt. At SIGTERM, it saves checkpoint-RANK.pt and exits with code 0.
 
-The argument selects what happens instead: the last rank fails with raise, segfault or exit, or training never ends with
-forever, or with fill, which also writes 100 MB to the container's file system.
+The argument selects what happens instead: the last rank fails with raise, segfault or exit, or with once only the first time.
+Training never ends with forever, or with fill, which also writes 100 MB to the container's file system.
 """
 
 import os
@@ -33,7 +33,8 @@ if mode == "fill":
 
 for step in range(1_000_000 if mode in ("forever", "fill") else 10):
     if step == 3 and rank == size - 1:
-        if mode == "raise":
+        if mode == "raise" or (mode == "once" and not os.path.exists("crashed")):
+            pathlib.Path("crashed").touch()
             raise ValueError("bad batch")
         if mode == "segfault":
             os.kill(os.getpid(), signal.SIGSEGV)
