@@ -14,7 +14,7 @@ import (
 func nextTrainerStatus(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.TrainerStatus {
 	// Pod 0 can succeed while another pod goes on to crash, so its result waits for the others. The
 	// status changes then anyway, so the result needs no write of its own.
-	confirmed := confirmsTraining(observed, next)
+	confirmed := hasTrainerJobSucceeded(observed, next)
 	if result := observed.Pods.Result; confirmed && result != nil {
 		return results.WithResult(next.TrainerStatus, result, trainjob.JobSetAttempt(observed.JobSet), now)
 	}
@@ -26,8 +26,9 @@ func nextTrainerStatus(observed Observed, next *trainer.TrainJobStatus, now meta
 	return next.TrainerStatus
 }
 
-// confirmsTraining reports whether a status shows that the training of the observed JobSet has succeeded.
-func confirmsTraining(observed Observed, status *trainer.TrainJobStatus) bool {
+// hasTrainerJobSucceeded reports whether a status shows for certain that the trainer job of the observed JobSet
+// has succeeded. Unlike trainjob.IsTrainingConfirmed, it needs no later step.
+func hasTrainerJobSucceeded(observed Observed, status *trainer.TrainJobStatus) bool {
 	js := observed.JobSet
 	rjob, jobs := trainerJob(js, status)
 	switch {
@@ -44,7 +45,7 @@ func confirmsTraining(observed Observed, status *trainer.TrainJobStatus) bool {
 
 // ResultWarning returns what the result lacks if a status update confirms training, and "" otherwise.
 func ResultWarning(old, next *trainer.TrainJobStatus, observed Observed) string {
-	if observed.Pods.Result == nil || confirmsTraining(observed, old) || !confirmsTraining(observed, next) {
+	if observed.Pods.Result == nil || hasTrainerJobSucceeded(observed, old) || !hasTrainerJobSucceeded(observed, next) {
 		return ""
 	}
 
