@@ -211,13 +211,13 @@ func interceptUpload(t *testing.T, kubeconfig string, midway func(client net.Con
 
 func testLargeFullClaim(t *testing.T) {
 	p := newLargeProject(t)
-	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=4m", "tmpfs", p.claim).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	t.Cleanup(func() { exec.Command("umount", "--lazy", p.claim).Run() })
+	harness.Must(t, testCluster.LimitDirectory(p.claim, "4m"))
 
 	t.Log(p.start("full").ExpectExit(1, `claim "results"`, "No space left on device").Transcript())
-	p.expectNothingLeft()
+	p.expectNoHelperPods()
+	if jobs := env.Kubectl(t, "-n", p.namespace, "get", "trainjobs", "-o=name"); jobs != "" {
+		t.Errorf("got %s, want no TrainJob", jobs)
+	}
 }
 
 func testLargeQuota(t *testing.T) {

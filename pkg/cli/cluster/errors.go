@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
@@ -25,11 +24,6 @@ func IgnoreForbidden(err error) error {
 // DescribeError returns the error message, with a prefix added for permission errors.
 func DescribeError(err error) string {
 	return output.TextIf(apierrors.IsForbidden(err), "permission denied: ") + err.Error()
-}
-
-// ExceededQuota reports whether a ResourceQuota rejected a create.
-func ExceededQuota(err error) bool {
-	return apierrors.IsForbidden(err) && strings.Contains(err.Error(), "exceeded quota:")
 }
 
 // IsMissingResource reports whether a NotFound error refers to a resource type, and not to an object.

@@ -16,6 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/cmdutil"
 	"github.com/trainjob/controller/pkg/errortext"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 const (
@@ -91,7 +92,7 @@ func createHelperPod(ctx context.Context, c *cluster.Client, pod *corev1.Pod) er
 		createCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 		_, err := c.Core.Pods(c.Namespace).Create(createCtx, pod, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
 		cancel()
-		if !cluster.ExceededQuota(err) {
+		if !trainjob.ExceededQuota(err) {
 			return err
 		}
 

@@ -39,7 +39,7 @@ func (c *Controller) addGate(ctx context.Context, job *trainer.TrainJob, objects
 	err := c.writeGate(ctx, job, gateClosed)
 
 	// Do not wait for a quota. The snapshots of waiting TrainJobs can fill it.
-	if controller.ExceededQuota(err) {
+	if trainjob.ExceededQuota(err) {
 		c.recorder.Eventf(job, corev1.EventTypeWarning, trainjob.EventQuotaExceeded,
 			"In this attempt, replicated job %q can start before the controller has confirmed that training has finished: %v", steps[0], err)
 		return nil
@@ -107,7 +107,7 @@ func (c *Controller) writeGate(ctx context.Context, job *trainer.TrainJob, state
 			return nil
 		}
 		// A full quota hides AlreadyExists.
-		if !apierrors.IsAlreadyExists(createErr) && !controller.ExceededQuota(createErr) {
+		if !apierrors.IsAlreadyExists(createErr) && !trainjob.ExceededQuota(createErr) {
 			return fmt.Errorf("failed to create ConfigMap %q: %w", gate.Name, createErr)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"text/template"
@@ -273,6 +274,16 @@ func (c *Cluster) HostPath(node, path string) string {
 		panic(path + " is not under /var/lib")
 	}
 	return filepath.Join(c.dir, node, "lib", rel)
+}
+
+// LimitDirectory gives each node an empty file system of a size such as 4m in place of a directory.
+func (c *Cluster) LimitDirectory(dir, size string) error {
+	for _, node := range c.nodes {
+		if err := run("nsenter", "--mount", "--target", strconv.Itoa(node.Process.Pid), "mount", "-t", "tmpfs", "-o", "size="+size, "tmpfs", dir); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // startProxy runs kube-proxy in the control plane's network namespace so that the API server can reach Services.
