@@ -83,6 +83,21 @@ class RetryTest(ShellTestCase):
         self.run_lines("for try in 1 2; do torchrun $1 train raise stop; done", processes=1)
         self.expect_result(0, error="ValueError: train 0", required=True)
 
+    def test_restart_that_timeout_stops(self):
+        wait = "until [ -e train-0-1 ]; do sleep 0.1; done"
+        self.run_lines("timeout 3600 torchrun --max-restarts=1 $1 train raise serve &", wait, "kill -ALRM $!", "wait", processes=1)
+        self.expect_no_result("train-0-1")
+
+    @on_demand
+    def test_restart_that_loses_a_peer_under_timeout(self):
+        self.run_lines("timeout 3600 torchrun --max-restarts=1 $1 train raise peer", processes=1)
+        self.expect_result(0, kind="PeerError", required=None)
+
+    @on_demand
+    def test_restart_that_dies_under_timeout(self):
+        self.run_lines("timeout 3600 torchrun --max-restarts=1 $1 train raise die", "torchrun $1 evaluate succeed", processes=1)
+        self.expect_result(0, summary="Rank 0 died of signal 9 (Killed)", required=True)
+
     @on_demand
     def test_retry_that_loses_a_peer_after_the_first_worker_has_succeeded(self):
         prefix = self.delay_rank(1, until="[ ! -e train-1-0 ] || [ -e train-0-1 ]")
