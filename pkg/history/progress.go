@@ -69,13 +69,24 @@ type MetricValue struct {
 // LastMetrics returns the last value of each metric by name, even if later reports omit the metric.
 func (r *Record) LastMetrics() map[string]MetricValue {
 	last := map[string]MetricValue{}
+	add := func(name, text string, at time.Time) {
+		value := MetricValue{Value: text, Time: at}
+		if IsNonFinite(text) {
+			value.DivergedTime = cmp.Or(last[name].DivergedTime, at)
+		}
+		last[name] = value
+	}
+
 	for _, point := range r.ProgressHistory {
 		for name, text := range point.Metrics {
-			value := MetricValue{Value: text, Time: point.Time}
-			if IsNonFinite(text) {
-				value.DivergedTime = cmp.Or(last[name].DivergedTime, point.Time)
+			add(name, text, point.Time)
+		}
+	}
+	if r.TrainJob != nil {
+		for _, metric := range results.Metrics(r.TrainJob.Status.TrainerStatus) {
+			if results.IsResult(metric) { // It has no point until the TrainJob has finished.
+				add(metric.Name, metric.Value, metric.ReportTime.Time)
 			}
-			last[name] = value
 		}
 	}
 

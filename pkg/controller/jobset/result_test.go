@@ -12,6 +12,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/results"
 	"github.com/trainjob/controller/test/util/builders"
@@ -54,9 +55,28 @@ func (f *fixture) expectResult(want string) {
 func TestResult(t *testing.T) {
 	const recorded = "loss=0.1 from Result 1"
 
-	runWithFixture(t, "is part of the write that completes the TrainJob", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "needs no write of its own if the pods end together", func(t *testing.T, f *fixture) {
+		f.setupTraining()
+		f.Set(f.succeededPod(0, resultMessage), f.succeededPod(1, ""))
+		f.completeJobSet()
+		f.sync(writeStatus)
+		f.sync()
+		f.expectResult(recorded)
+		f.ExpectEvents("Normal Completed")
+	})
+
+	runWithFixture(t, "causes no write if there is none", func(t *testing.T, f *fixture) {
+		f.setupTraining()
+		f.Set(f.succeededPod(0, ""))
+		f.sync()
+	})
+
+	runWithFixture(t, "is stored with one write as soon as pod 0 has succeeded", func(t *testing.T, f *fixture) {
 		f.setupTraining()
 		f.Set(f.succeededPod(0, resultMessage))
+		f.sync(writeStatus)
+		f.expectResult(recorded)
+		f.Step(time.Second)
 		f.sync()
 
 		f.Set(f.succeededPod(1, "trainjob-metrics/v1\n"+`{"other":1}`))
@@ -75,6 +95,67 @@ func TestResult(t *testing.T) {
 		f.expectResult("")
 		f.ExpectEvents("Warning MetricsOmitted Pod 0 reports: metrics.json is ignored", "Normal Completed")
 	})
+
+	for name, opts := range map[string][]builders.TrainJobOption{"without a backoffLimit": nil, "with a backoffLimit": {withBackoffLimit}} {
+		storeAndRemovePod := func(f *fixture) {
+			f.setupPending(builders.TorchSpec(), append(opts, withNumNodes(2))...)
+			f.startPods()
+			pod := f.succeededPod(0, resultMessage)
+			f.Set(pod)
+			f.syncAndReset()
+			f.Delete(pod)
+			f.restart()
+			f.syncAndReset()
+			f.expectResult(recorded)
+		}
+
+		runWithFixture(t, "outlives pod 0 and the controller "+name, func(t *testing.T, f *fixture) {
+			storeAndRemovePod(f)
+			f.Set(f.succeededPod(1, ""))
+			f.completeJobSet()
+			f.syncAndReset()
+			ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
+			f.expectResult(recorded)
+		})
+
+		runWithFixture(t, "is discarded if the attempt fails "+name, func(t *testing.T, f *fixture) {
+			storeAndRemovePod(f)
+			f.Set(builders.Pod(f.jobSet(), "p1", f.exited(1)), f.failingJob())
+			f.editJobSet(builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
+			f.syncAndReset()
+			f.expectResult("")
+		})
+
+		runWithFixture(t, "is discarded if pod 0 trains again "+name, func(t *testing.T, f *fixture) {
+			storeAndRemovePod(f)
+			f.Set(builders.Pod(f.jobSet(), "p0-again", func(pod *corev1.Pod) {
+				metav1.SetMetaDataAnnotation(&pod.ObjectMeta, batchv1.JobCompletionIndexAnnotation, "0")
+			}))
+			f.syncAndReset()
+			f.expectResult("")
+		})
+	}
+
+	for name, removeIndex := range map[string]func(*corev1.Pod){
+		"a NonIndexed Job": func(pod *corev1.Pod) {
+			delete(pod.Annotations, batchv1.JobCompletionIndexAnnotation)
+			delete(pod.Labels, batchv1.JobCompletionIndexAnnotation)
+		},
+		"an MPI launcher that is not a node": func(pod *corev1.Pod) {
+			delete(pod.Annotations, trainer.AnnotationFirstIndex)
+			pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: trainjob.VolumeMPISSH})
+		},
+	} {
+		runWithFixture(t, "can be that of "+name, func(t *testing.T, f *fixture) {
+			f.setupTraining()
+			pod := f.succeededPod(0, resultMessage)
+			removeIndex(pod)
+			ct.Expect(t, "index", int32(-1), podinfo.Index(pod))
+			f.Set(pod)
+			f.syncAndReset()
+			f.expectResult(recorded)
+		})
+	}
 
 	runWithFixture(t, "outlives pod 0", func(t *testing.T, f *fixture) {
 		f.setupTraining()

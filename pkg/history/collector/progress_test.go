@@ -125,3 +125,39 @@ func TestResultOfDeletedTrainJob(t *testing.T) {
 		t.Errorf("got metrics %+v, want the result", got)
 	}
 }
+
+func TestResultIsChartedOnlyIfItStays(t *testing.T) {
+	for name, tc := range map[string]struct {
+		state trainer.TrainJobState
+		want  string
+	}{
+		"the TrainJob completes":     {state: trainer.TrainJobComplete, want: "0.1"},
+		"the controller discards it": {state: trainer.TrainJobFailed, want: "2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			job := builders.TrainJob("a")
+			f.report(job, builders.Time(10), 10, "loss", "2")
+
+			result := &results.Result{Metrics: []trainer.Metric{{Name: "loss", Value: "0.1"}}}
+			job.Status.TrainerStatus = results.WithResult(job.Status.TrainerStatus, result, 1, metav1.NewTime(builders.Time(11)))
+			f.observe(job, watch.Modified, builders.Time(11))
+			if got := f.flushAndGetRecord(job.UID).LastMetrics()["loss"].Value; got != "0.1" {
+				t.Errorf("got the loss %q, want the stored result", got)
+			}
+
+			builders.State(tc.state, "Done", builders.Time(12))(job)
+			if tc.state == trainer.TrainJobFailed {
+				job.Status.TrainerStatus = results.WithResult(job.Status.TrainerStatus, nil, 0, metav1.NewTime(builders.Time(12)))
+			}
+			f.observe(job, watch.Modified, builders.Time(12))
+
+			record := f.flushAndGetRecord(job.UID)
+			charted := record.ProgressHistory[len(record.ProgressHistory)-1].Metrics["loss"]
+			got := []string{charted, record.LastMetrics()["loss"].Value, record.Metrics()[0].Value}
+			if diff := cmp.Diff([]string{tc.want, tc.want, tc.want}, got); diff != "" {
+				t.Errorf("unexpected charted, shown and ranked loss (-want +got):\n%s", diff)
+			}
+		})
+	}
+}

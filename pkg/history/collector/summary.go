@@ -21,14 +21,15 @@ func changeFromTrainJob(job *trainer.TrainJob) history.Change {
 		change.Transitions = []history.Transition{current}
 	}
 
-	change.ProgressHistory = progressPoints(&job.Status)
+	change.ProgressHistory = progressPoints(job)
 
 	return change
 }
 
 // progressPoints returns a point for the latest report, and for each other time from which the status
 // has a value. The store merges points by their keys, so a value that the status keeps is charted once.
-func progressPoints(status *trainer.TrainJobStatus) []history.ProgressPoint {
+func progressPoints(job *trainer.TrainJob) []history.ProgressPoint {
+	status := &job.Status
 	progress := status.TrainerStatus
 	if progress == nil || progress.LastUpdatedTime.IsZero() {
 		return nil
@@ -50,6 +51,11 @@ func progressPoints(status *trainer.TrainJobStatus) []history.ProgressPoint {
 	for _, metric := range results.Metrics(progress) {
 		point := reportedAt(metric.ReportTime.Time, metric.ProgressPercentage)
 		if results.IsResult(metric) {
+			// A point is permanent, but the controller discards the result if the attempt fails. Until
+			// then, the stored TrainJob has it.
+			if !trainjob.IsFinished(job) {
+				continue
+			}
 			point = history.ProgressPoint{Time: metric.ReportTime.Time}
 		}
 		point.Attempt = metric.Attempt

@@ -10,16 +10,35 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/results"
 )
 
-// nextTrainerStatus returns status.trainerStatus with the result of training.
+// nextTrainerStatus returns status.trainerStatus with the result of training. It stores a result at
+// once, because pod 0 can be removed, and the controller can restart, long before the other pods finish.
 func nextTrainerStatus(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.TrainerStatus {
-	// Pod 0 can succeed while another pod goes on to crash, so its result waits for the others. The
-	// status changes then anyway, so the result needs no write of its own.
-	confirmed := hasTrainerJobSucceeded(observed, next)
-	if result := observed.Pods.Result; confirmed && result != nil {
-		return results.WithResult(next.TrainerStatus, result, trainjob.JobSetAttempt(observed.JobSet), now)
+	js := observed.JobSet
+	if js == nil || trainjob.OmitsTraining(js) {
+		return next.TrainerStatus
 	}
-	// Training runs again, as after JobSet has restarted a pipeline, and replaces the model.
-	if !confirmed && next.Training != nil {
+
+	// Pod 0 can succeed while another pod or an evaluator goes on to crash. If only a later step such as
+	// an upload fails, the model stays.
+	confirmed := hasTrainerJobSucceeded(observed, next)
+	hasFailed := next.State == trainer.TrainJobFailed || trainjob.AttemptEnded(next, js)
+	rjob, _ := trainerJob(js, next)
+	keepsModel := confirmed && trainjob.IncludesTraining(js, []string{rjob.Name})
+	if hasFailed && !keepsModel {
+		return results.WithResult(next.TrainerStatus, nil, 0, now)
+	}
+
+	attempt := trainjob.JobSetAttempt(js)
+	if result := observed.Pods.Result; result != nil {
+		return results.WithResult(next.TrainerStatus, result, attempt, now)
+	}
+
+	// Training runs again and replaces the model, as after a resume, or after JobSet has restarted a pipeline.
+	isOutdated := slices.ContainsFunc(results.Metrics(next.TrainerStatus), func(metric trainer.Metric) bool {
+		return results.IsResult(metric) && metric.Attempt < attempt
+	})
+	trainsAgain := observed.Pods.PodZeroReady && !confirmed
+	if isOutdated || trainsAgain {
 		return results.WithResult(next.TrainerStatus, nil, 0, now)
 	}
 

@@ -25,10 +25,10 @@ type Result struct {
 	Warning string
 }
 
-// Parse returns the result in a termination message, or nil if it has none. It keeps the values that
-// precede an error, because the kubelet truncates a long message.
+// Parse returns the last result in a termination message, or nil if it has none. It keeps the values that
+// precede an error, because the kubelet cuts off the end of a message that exceeds its share of the pod's limit.
 func Parse(message string) *Result {
-	_, rest, found := strings.Cut(message, header)
+	_, rest, found := strings.CutLast(message, header)
 	if !found {
 		return nil
 	}
@@ -51,13 +51,15 @@ func Parse(message string) *Result {
 	return &Result{Metrics: metrics, Warning: strings.Clone(textutil.TruncateMiddle(redact.Sanitize(strings.Join(problems, "; "))))}
 }
 
-// parseObject returns the numbers in a JSON object, and the names of its other values.
+// parseObject returns the numbers in a JSON object, and the names of those that it omits. Without any
+// number, it names all values.
 func parseObject(document []byte) (metrics []trainer.Metric, omitted []string, complete bool) {
 	decoder := json.NewDecoder(bytes.NewReader(document))
 	if start, _ := decoder.Token(); start != json.Delim('{') {
 		return nil, nil, false
 	}
 
+	var others []string
 	for decoder.More() {
 		key, err := decoder.Token()
 		var raw json.RawMessage
@@ -69,11 +71,17 @@ func parseObject(document []byte) (metrics []trainer.Metric, omitted []string, c
 		name, _ := key.(string)
 		metric := trainer.Metric{Name: name, Value: strings.Trim(string(raw), `"`)}
 		isDuplicate := slices.ContainsFunc(metrics, func(other trainer.Metric) bool { return other.Name == name })
-		if isValid(metric) && !isDuplicate && len(metrics) < MaxMetrics {
+		switch _, isNumber := Number(metric.Value); {
+		case isValid(metric) && !isDuplicate && len(metrics) < MaxMetrics:
 			metrics = append(metrics, metric)
-		} else {
+		case isNumber, raw[0] == '{': // An object can have numbers.
 			omitted = append(omitted, name)
+		default:
+			others = append(others, name)
 		}
+	}
+	if len(metrics) == 0 {
+		omitted = append(omitted, others...)
 	}
 	end, _ := decoder.Token()
 

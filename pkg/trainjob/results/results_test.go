@@ -80,7 +80,11 @@ func TestParse(t *testing.T) {
 		"after the hook":       {message: "trainjob-hook/v1 {}\nError" + start + `{"a":1}`, want: "a=1"},
 		"non-finite numbers":   {message: start + `{"NaN":NaN,"b":-Infinity,"c":"NaN"}`, want: "NaN=NaN b=-Infinity c=NaN"},
 		"a byte order mark":    {message: start + "\ufeff" + `{"a":1}`, want: "a=1"},
-		"other values":         {message: start + `{"a":"x","b":[1],"c":1,"c":2,"":3}`, want: "c=1", wantWarning: `omits ["a" "b" "c" ""]`},
+		"other values":         {message: start + `{"a":"x","b":[1],"c":1,"c":2,"":3}`, want: "c=1", wantWarning: `omits ["c" ""]`},
+		"a name and a list":    {message: start + `{"loss":1,"model":"gpt","steps":[1,2]}`, want: "loss=1"},
+		"nested numbers":       {message: start + `{"loss":1,"eval":{"f1":1}}`, want: "loss=1", wantWarning: `omits ["eval"]`},
+		"no number":            {message: start + `{"loss":"low"}`, wantWarning: `omits ["loss"]`},
+		"two results":          {message: start + `{"a":1,"b":1}` + start + `{"a":2}`, want: "a=2"},
 		"cut off in a number":  {message: start + `{"a":1,"b":1.5`, want: "a=1", wantWarning: "only 1 valid metrics"},
 		"cut off after a pair": {message: start + `{"a":1,`, want: "a=1", wantWarning: "only 1 valid metrics"},
 		"not an object":        {message: start + `[1]`, wantWarning: "only 0 valid metrics"},
@@ -109,8 +113,17 @@ func TestDocumentedMessage(t *testing.T) {
 	}
 	recipe := regexp.MustCompile("```sh\n(.*)\n").FindSubmatch(page)[1]
 
-	for code, want := range map[int]string{0: "loss=0.1", 1: ""} {
-		train := fmt.Sprintf(`torchrun() { echo '{"loss": 0.1}' > metrics.json; return %d; }; : > message; `, code)
+	const write = `echo '{"loss": 0.1}' > metrics.json`
+	for name, tc := range map[string]struct {
+		script string
+		code   int
+		want   string
+	}{
+		"pod 0":                        {script: write, want: "loss=0.1"},
+		"a failure":                    {script: write, code: 1},
+		"a pod with its own directory": {script: "true"},
+	} {
+		train := fmt.Sprintf(`torchrun() { %s; return %d; }; : > message; `, tc.script, tc.code)
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", train+strings.ReplaceAll(string(recipe), "/dev/termination-log", "message"))
 		cmd.Dir = t.TempDir()
 		runErr := cmd.Run()
@@ -120,8 +133,8 @@ func TestDocumentedMessage(t *testing.T) {
 		if result := Parse(got); result != nil {
 			got = format(result.Metrics) + result.Warning
 		}
-		if err != nil || got != want || cmd.ProcessState.ExitCode() != code {
-			t.Errorf("got %q and errors %v and %v, want %q and exit code %d", got, runErr, err, want, code)
+		if err != nil || got != tc.want || cmd.ProcessState.ExitCode() != tc.code {
+			t.Errorf("%s: got %q and errors %v and %v, want %q and exit code %d", name, got, runErr, err, tc.want, tc.code)
 		}
 	}
 }
