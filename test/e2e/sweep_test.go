@@ -5,11 +5,13 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -47,24 +49,21 @@ func TestPluginSweep(t *testing.T) {
 
 		return output
 	}
-	expectFetched := func(pattern string) (directory string) {
+	// expectFetched checks that best.pt is the model of the run with a learning rate, and returns its directory.
+	expectFetched := func(table, lr string) (directory string) {
 		t.Helper()
-		models, err := filepath.Glob(filepath.Join(claim, pattern, "model.pt"))
-		if err != nil || len(models) == 0 {
-			t.Fatalf("found no model in %s (error: %v)", pattern, err)
-		}
-		latest := slices.Max(models)
-		if readFile(t, latest) != readFile(t, shell.Path("best.pt")) {
-			t.Errorf("the sweep has not fetched %s", latest)
+		match := regexp.MustCompile(`(?m)^(gpt-\S+) .* --lr ` + regexp.QuoteMeta(lr) + ` `).FindStringSubmatch(table)
+		if match == nil || readFile(t, claim, match[1], "model.pt") != readFile(t, shell.Path("best.pt")) {
+			t.Fatalf("the sweep has not fetched the model with the learning rate %s", lr)
 		}
 
-		return filepath.Base(filepath.Dir(latest))
+		return match[1]
 	}
 
 	sections := harness.Guide(t, "tasks/run.md")
 	i := slices.IndexFunc(sections, func(s harness.Section) bool { return s.Heading == "Run a sweep" })
-	if i < 0 || len(sections[i].Blocks) != 3 {
-		t.Fatal("the page has no such section with an upload, a sweep and a search")
+	if i < 0 || len(sections[i].Blocks) != 2 {
+		t.Fatal("the page has no such section with an upload and a sweep")
 	}
 	guide := sections[i]
 	page := readFile(t, harness.SourceDir(), "docs", "tasks", "run.md")
@@ -73,14 +72,15 @@ func TestPluginSweep(t *testing.T) {
 
 	run("kubectl config set-context --current --namespace " + p.namespace + "\n")
 	run(guide.Blocks[0])
-	harness.ExpectOutput(t, run(guide.Blocks[1]), guide.Output[1])
-	expectFetched("lr-*-1e-2-*")
+	table := run(guide.Blocks[1])
+	harness.ExpectOutput(t, table, guide.Output[1])
+	expectFetched(table, "0.01")
 
 	plugin.WriteFile(t, shell.Path("gpt"), "train.py", strings.Replace(script, "range(100)", "range(1000)", 1)+crashAfterBestResult)
 	run(guide.Blocks[0])
-	harness.ExpectOutput(t, run(guide.Blocks[1]),
-		"lr-…-3e-3 Complete …\nlr-…-1e-1 Complete … NaN -\nlr-…-1e-2 Failed … the upload has failed…")
-	best := expectFetched("lr-*-3e-3-*")
+	table = run(guide.Blocks[1])
+	harness.ExpectOutput(t, table, "gpt-… Complete … --lr 0.003 -\ngpt-… Complete NaN --lr 0.1 -\ngpt-… Failed - --lr 0.01 pod 0 exited with code 1")
+	best := expectFetched(table, "0.003")
 
 	jobSets, err := env.JobSet.JobsetV1alpha2().JobSets(p.namespace).List(t.Context(), metav1.ListOptions{})
 	harness.Must(t, err)
@@ -91,15 +91,107 @@ func TestPluginSweep(t *testing.T) {
 	}
 
 	run("kubectl delete trainjobs --all --cascade=foreground\n")
-	found := run(guide.Blocks[2])
-	harness.ExpectOutput(t, found, guide.Output[2])
-	directories := regexp.MustCompile(`lr-\S+`).FindAllString(found, -1)
-	if len(directories) != 5 || directories[0] != best {
-		t.Fatalf("got the directories %q, want those of the five runs with a finite result, starting with %s", directories, best)
+	names := strings.Fields(run("kubectl trainjob results --workdir results --sort-by loss -o name 2> /dev/null\n"))
+	if len(names) != 8 || names[0] != "results:"+best {
+		t.Fatalf("got the directories %q, want those of both sweeps, starting with %s", names, best)
 	}
 
 	harness.ExpectOutput(t, run("kubectl trainjob exec --workdir results:"+best+" -- sh -c 'cat trainjob-logs/*/run-*.json'\n"),
-		`"command": "train.py --lr 3e-3",`+"\n"+`"image": "…",`+"\n"+`"exitCode": 0`)
+		`"command": "train.py --lr 0.003",`+"\n"+`"image": "…",`+"\n"+`"exitCode": 0`)
+}
+
+// sweepScript trains in no time, and saves its learning rate and its loss as the model.
+const sweepScript = `
+echo "training with $LR"
+[ "$JOB_COMPLETION_INDEX" = 0 ] || exit 0
+case $LR in
+  1) loss=NaN ;;
+  0.3) echo '{"loss": 0}' > metrics.json; exit 3 ;;
+  0.1) loss=0.3; [ -e checkpoint ] || { touch checkpoint; echo "waiting for a drain"; sleep 600; } ;;
+  0.03) loss=0.2 ;;
+  0.01) loss=0.1; [ ! -e model.pt ] || loss=0.4 ;;
+esac
+echo "$LR $loss" > model.pt
+echo "{\"loss\": $loss, \"model\": \"gpt\"}" > metrics.json
+`
+
+// TestPluginResults ranks a sweep with a NaN, a crash, a drain, a run that its TTL has deleted, and a
+// winner that was continued.
+func TestPluginResults(t *testing.T) {
+	skipIfShort(t)
+	skipWithoutFrameworks(t)
+	p, claim := newWorkdirProject(t)
+	p.useAsDefaultRuntime()
+	p.write("train.sh", sweepScript)
+	t.Setenv("SWEEP_KEY", "not-for-the-record")
+
+	submit := func(name, lr string, flags ...string) *plugin.Command {
+		p.job = name
+		return p.run(slices.Concat([]string{"--nodes=1", "--workdir=results", "-e", "LR=" + lr, "-e", "SWEEP_KEY"}, flags, []string{"--", "sh", "train.sh"})...)
+	}
+	command := func(code int, args string, texts ...string) string {
+		t.Helper()
+		c := p.user.Start(t, strings.Fields(args)...).ExpectExit(code, texts...)
+		t.Log("\n" + c.Transcript())
+
+		return c.Stdout()
+	}
+
+	const label = "--label=sweep=lr"
+	submit("nan", "1", label, "--nodes=2").ExpectExit(0)
+	submit("crash", "0.3", label).ExpectExit(1)
+	drained := submit("drained", "0.1", label).WaitFor("waiting for a drain")
+	p.evictPod(p.pod(0))
+	drained.ExpectExit(0)
+	submit("expired", "0.03", label, "--ttl=1s", "--detach").ExpectExit(0)
+	env.WaitForDeleted(t, p.namespace, "expired")
+	winner := submit("winner", "0.01", label).ExpectExit(0).Find(`Directory: (\S+)`)
+	submit("continued", "0.01", "--workdir=results:"+winner).ExpectExit(0)
+
+	const ranking = "results --workdir results -l sweep=lr --sort-by loss"
+	harness.ExpectOutput(t, command(0, ranking), `expired-… expired Complete 0.2 LR=0.03 nodes:1 label:sweep=lr -
+drained-… drained Complete 0.3 LR=0.1 …
+winner-… continued Complete 0.4 LR=0.01 nodes:1 -
+nan-… nan Complete NaN LR=1 nodes:2 …
+crash-… crash Failed - LR=0.3 … pod 0 exited with code 3`)
+
+	best, _, _ := strings.Cut(command(0, ranking+" -o name"), "\n")
+	for _, source := range []string{"--workdir " + best + " model.pt", "--workdir results expired:model.pt"} {
+		dest := filepath.Join(t.TempDir(), "best.pt")
+		command(0, "cp "+source+" "+dest)
+		if got := readFile(t, dest); got != "0.03 0.2\n" {
+			t.Errorf("cp %s: got the model %q, want that of the deleted run", source, got)
+		}
+	}
+
+	command(0, "logs --workdir results expired", "training with 0.03")
+	command(0, "logs --workdir results:"+winner, "of continued", "training with 0.01")
+	command(0, "exec --workdir results expired -- cat model.pt", "0.03 0.2")
+	command(1, "cp --workdir results typo:model.pt "+t.TempDir(), "no directory on claim results has its record")
+
+	command(0, "rerun nan")
+	command(0, "wait nan-2")
+	if records := command(0, "results --workdir results -o yaml", "name: nan-2"); strings.Contains(records, "not-for-the-record") {
+		t.Error("a record has a value of the Secret")
+	}
+
+	submit("suspended", "0.1").WaitFor("waiting for a drain")
+	command(0, "suspend suspended")
+	expectNoPods(p.scenario)
+	command(0, "logs suspended", "from directory suspended-", "waiting for a drain")
+
+	for i := range 1000 {
+		harness.Must(t, os.CopyFS(filepath.Join(claim, "many", fmt.Sprint(i)), os.DirFS(filepath.Join(claim, strings.TrimPrefix(best, "results:")))))
+	}
+	for dir, want := range map[string]int{"many/0": 1, "many": 1000} {
+		start := time.Now()
+		names := p.user.Start(t, "results", "--workdir=results:"+dir, "--sort-by=loss", "-o", "name").ExpectExit(0).Stdout()
+		t.Logf("Listed %d directories in %s, including the start of the pod", want, time.Since(start))
+		if got := strings.Count(names, "\n"); got != want {
+			t.Errorf("got %d directories, want %d", got, want)
+		}
+	}
+	p.expectNoHelperPods()
 }
 
 // useAsDefaultRuntime copies the project's runtime to the name that run selects without --runtime.

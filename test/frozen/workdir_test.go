@@ -166,7 +166,7 @@ func TestFrozenWorkdirRunsAndLogs(t *testing.T) {
 
 	ForEachRecording(t, func(t *testing.T, r Recording) {
 		c := newContainer(t, r)
-		c.run(t, transfer.RunsCommand(c.dir, map[string]string{}), `"names": ["restarted"]`)
+		c.run(t, transfer.RunsCommand(c.dir, "restarted", map[string]string{}), `"names": ["restarted"]`)
 
 		query := transfer.LogQuery{Name: c.settings.Name, ID: c.settings.ID, MinAttempt: 1, MaxAttempt: 3, Index: -1, Tail: 1}
 		c.run(t, transfer.LogsCommand(c.dir, query), "}\nstep 200\n{}\n")

@@ -35,7 +35,11 @@ type Run[T any] struct {
 	Metrics map[string]string
 	// Caveats describes, by name, why a value of a Complete run may not be that of its final model.
 	Caveats map[string]string
-	Row     Row
+	// MetricsWarning describes what the result of the run lacks, if that is known.
+	MetricsWarning string
+	// Unrankable describes why it is unknown whether the run has the best model, or is "".
+	Unrankable string
+	Row        Row
 }
 
 // SetMetrics sets Metrics and Caveats for a run whose State is set, and that has restarted the given
@@ -73,13 +77,17 @@ type Order struct {
 	// Metric is "" to keep the order.
 	Metric     string
 	Descending bool
+	// AllowMissing accepts a list of names although a run cannot be ranked.
+	AllowMissing bool
 }
 
-// AddFlags adds --sort-by and --descending.
+// AddFlags adds --sort-by, --descending and --allow-missing.
 func (o *Order) AddFlags(flags *pflag.FlagSet) {
 	flags.Var((*metricFlag)(&o.Metric), "sort-by",
 		"Metric to sort by, lowest first. NaN, infinite and missing values follow, and then the runs that are not Complete.")
 	flags.BoolVar(&o.Descending, "descending", false, "If true, --sort-by puts the highest value first.")
+	flags.BoolVar(&o.AllowMissing, "allow-missing", false,
+		"If true, -o name prints the names even if a run cannot be ranked, such as a Complete one that lacks the metric.")
 }
 
 // metricFlag is the value of --sort-by.
@@ -137,7 +145,12 @@ func Sort[T any](runs []Run[T], order Order) error {
 
 	names := metricNames(runs, "")
 	if len(names) == 0 {
-		return fmt.Errorf("cannot sort by %q: no TrainJob has reported a metric. %s", order.Metric, howToReport)
+		problem := "no TrainJob has reported a metric"
+		if runs[0].State != trainer.TrainJobComplete {
+			problem = "no TrainJob is Complete, and none has reported a metric"
+		}
+
+		return fmt.Errorf("cannot sort by %q: %s. %s", order.Metric, problem, howToReport)
 	}
 	if slices.Contains(names, order.Metric) {
 		return fmt.Errorf("cannot sort by %q: no %sTrainJob has reported a finite number for it",

@@ -13,7 +13,8 @@ var logsScript string
 
 // LogQuery selects among the logs that the launcher has written to a working directory.
 type LogQuery struct {
-	// Name and ID are those of the launcher's settings.
+	// Name and ID are those of the launcher's settings. Without an ID, the records select the last
+	// run with that Name. Without either, they select the last run.
 	Name string `json:"name"`
 	ID   string `json:"id"`
 	// The latest attempt in this range that has logs is selected.
@@ -28,8 +29,10 @@ type LogQuery struct {
 
 // LogHeader describes the log that follows it. The zero value ends the stream.
 type LogHeader struct {
-	Attempt int32 `json:"attempt"`
-	Index   int   `json:"index"`
+	// Name is that of the TrainJob.
+	Name    string `json:"name"`
+	Attempt int32  `json:"attempt"`
+	Index   int    `json:"index"`
 	// Reused is true if an earlier TrainJob with the same name may have written the start of the file.
 	Reused bool  `json:"reused"`
 	Size   int64 `json:"size"`
@@ -37,7 +40,7 @@ type LogHeader struct {
 
 // LogsCommand returns the command that sends logs from a working directory. It exits when its standard input ends.
 func LogsCommand(dir string, query LogQuery) []string {
-	return pythonCommand(logsScript, dir, encode(query))
+	return recordsCommand(logsScript, dir, encode(query))
 }
 
 // ReceiveLogs calls use for each log in the output of LogsCommand, in the order of the indexes. use must

@@ -8,18 +8,26 @@ import re
 import sys
 from typing import Any, BinaryIO
 
+import record_reader
+
 CHUNK_BYTES = 1 << 20
 NAME = re.compile(r"pod-(?:(\d+)-)?(\d+)-attempt-(\d+)\.log")
 
 write = sys.stdout.buffer.write
 
 
+def find_latest_run(directory: pathlib.Path, name: str) -> dict[str, str]:
+    """Returns the name and the ID of the last run in a directory or, if name is set, of the last one with that name."""
+    latest = max(record_reader.find(directory, name), key=lambda entry: record_reader.try_read(entry.path).modified, default=None)
+    return {"name": latest.name, "id": latest.id} if latest else {}
+
+
 def find_logs(directory: pathlib.Path, query: dict[str, Any]) -> dict[tuple[int, int], pathlib.Path]:
     """Returns the paths by attempt and index. A deleted TrainJob of the same name can have left those of other pods and attempts."""
-    plan = directory / ".trainjob/code" / query["id"] / "plan.json"
+    plan = record_reader.get_plan_path(directory, query["id"])
     started = plan.stat().st_mtime if plan.exists() else 0
     found = []
-    for path in (directory / "trainjob-logs" / query["name"]).glob("*.log"):
+    for path in (directory / record_reader.LOGS / query["name"]).glob("*.log"):
         if (match := NAME.fullmatch(path.name)) and path.is_file() and path.stat().st_mtime >= started:
             found.append((*map(int, match.groups("0")), path))
 
@@ -58,15 +66,19 @@ def send_log(path: pathlib.Path, header: dict[str, Any], tail: int) -> None:
             write(chunk)
 
 
-def send(directory: str, encoded_query: str) -> None:
+def send(path_of_directory: str, encoded_query: str) -> None:
+    directory = pathlib.Path(path_of_directory)
     query = json.loads(encoded_query)
-    logs = find_logs(pathlib.Path(directory), query)
+    if not query["id"]:
+        query.update(find_latest_run(directory, query["name"]))
+
+    logs = find_logs(directory, query)
+    is_reused = bool(logs) and len(list(record_reader.find(directory, query["name"]))) > 1
     latest = max((attempt for attempt, _ in logs if query["minAttempt"] <= attempt <= query["maxAttempt"]), default=0)
     for (attempt, index), path in sorted(logs.items()):
         is_selected = query["index"] in (-1, index) and index not in (query["omit"] or [])
         if attempt == latest and is_selected:
-            is_reused = len(list(path.parent.glob("run-*.json"))) > 1
-            send_log(path, {"attempt": attempt, "index": index, "reused": is_reused}, query["tail"])
+            send_log(path, {"name": query["name"], "attempt": attempt, "index": index, "reused": is_reused}, query["tail"])
     write(b"{}\n")
 
 

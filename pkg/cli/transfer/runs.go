@@ -3,6 +3,8 @@ package transfer
 import (
 	_ "embed"
 	"encoding/json"
+
+	"github.com/trainjob/controller/pkg/cli/launch"
 )
 
 //go:embed runs.py
@@ -15,7 +17,7 @@ type Run struct {
 	ID string `json:"id"`
 	// Names has the name of the TrainJob or, if that was not recorded, every name that it can have had.
 	Names []string `json:"names"`
-	// Code is equal for runs that have uploaded the same files.
+	// Code is equal for runs that have uploaded the same files. It is set only if a run lacks a record.
 	Code  string  `json:"code"`
 	Start float64 `json:"start"`
 	// End is zero if the launcher has kept no record. The run then lasted at least until LastOutput.
@@ -33,10 +35,22 @@ type Period struct {
 }
 
 // RunsCommand returns the command that prints the Runs of a directory as a JSON list, oldest first.
-// names has the names of the TrainJobs that still exist, by ID. The command exits when its standard
-// input ends.
-func RunsCommand(dir string, names map[string]string) []string {
-	return pythonCommand(runsScript, dir, encode(names))
+// name is the TrainJob to copy from, and names has those that still exist, by ID. The command exits
+// when its standard input ends.
+func RunsCommand(dir, name string, names map[string]string) []string {
+	return recordsCommand(runsScript, dir, name, encode(names))
+}
+
+// importScript makes its first argument the module record_reader, and runs its second one.
+const importScript = `import sys, types
+module = sys.modules["record_reader"] = types.ModuleType("record_reader")
+exec(sys.argv.pop(1), vars(module))
+exec(sys.argv.pop(1))
+`
+
+// recordsCommand is like pythonCommand for a script that reads records with the launcher's code.
+func recordsCommand(script string, args ...string) []string {
+	return pythonCommand(importScript, append([]string{launch.RecordReader, script}, args...)...)
 }
 
 func pythonCommand(script string, args ...string) []string {

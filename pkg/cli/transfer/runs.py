@@ -5,6 +5,7 @@ import calendar
 import contextlib
 import hashlib
 import json
+import math
 import os
 import pathlib
 import sys
@@ -12,13 +13,15 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-LOGS = pathlib.Path("trainjob-logs")
-STATE = pathlib.Path(".trainjob")
-# As in the launcher, a run without a recorded end counts as gone this long after it has touched its record.
-GONE_SECONDS = 30
+import record_reader
+
+HERE = pathlib.Path()
+LOGS = pathlib.Path(record_reader.LOGS)
+ATTEMPTS = pathlib.Path(".trainjob/attempts")
 # The times in a record are from a node's clock, and only pod 0 records its end.
 PAUSE_MARGIN_SECONDS = 120
-DAMAGE = (OSError, ValueError, LookupError, TypeError, AttributeError)
+MAX_POSSIBLE_NAMES = 10
+DAMAGE = (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError)
 
 
 def list_times(paths: Iterable[str | pathlib.Path]) -> list[float]:
@@ -29,62 +32,72 @@ def list_times(paths: Iterable[str | pathlib.Path]) -> list[float]:
     return times
 
 
-def read_plan(path: pathlib.Path) -> dict[str, Any]:
-    """Every version of the launcher writes a plan after the uploaded files, and before it starts the command."""
-    run = {"id": path.parent.name, "start": path.stat().st_mtime, "names": []}
+def add_plan(run: dict[str, Any]) -> None:
+    """Adds what no record has: which files the run has uploaded, and when it wrote the first one."""
     with contextlib.suppress(*DAMAGE):
-        plan = json.loads(path.read_bytes())
+        plan = json.loads(record_reader.get_plan_path(HERE, run["id"]).read_bytes())
         run["code"] = hashlib.sha256(json.dumps(plan["upload"], sort_keys=True).encode()).hexdigest()
-        run["start"] = min(list_times([path, *(name for name, _, _ in plan["place"])]))
-    return run
+        run["start"] = min([run["start"], *list_times(name for name, _, _ in plan["place"])])
 
 
-def add_record(run: dict[str, Any]) -> None:
-    for path in STATE.glob(f"attempts/{run['id']}-*"):
-        run["names"] = [path.name.partition("-")[2]]
-
-    for path in LOGS.glob(f"*/run-{run['id']}.json"):
-        run["names"] = [path.parent.name]
-        with contextlib.suppress(*DAMAGE):
-            attempts = json.loads(path.read_bytes())["attempts"]
-            run["end"] = path.stat().st_mtime + (0 if "endTime" in attempts[-1] else GONE_SECONDS)
-            run["pauses"] = [
-                {"start": parse(earlier["endTime"]) + PAUSE_MARGIN_SECONDS, "end": parse(later["startTime"]) - PAUSE_MARGIN_SECONDS}
-                for earlier, later in zip(attempts, attempts[1:])
-                if "endTime" in earlier and later["attempt"] - earlier["attempt"] <= 1
-            ]
+def add_record(run: dict[str, Any], entry: record_reader.Entry) -> None:
+    run["names"] = [entry.name]
+    content = record_reader.try_read(entry.path)
+    with contextlib.suppress(*DAMAGE):
+        attempts = content.values["attempts"]
+        run["end"] = content.end()
+        run["pauses"] = [
+            {"start": parse(earlier["endTime"]) + PAUSE_MARGIN_SECONDS, "end": parse(later["startTime"]) - PAUSE_MARGIN_SECONDS}
+            for earlier, later in zip(attempts, attempts[1:])
+            if "endTime" in earlier and later["attempt"] - earlier["attempt"] <= 1
+        ]
 
 
 def parse(text: str) -> int:
     return calendar.timegm(time.strptime(text, "%Y-%m-%dT%H:%M:%SZ"))
 
 
-def list_runs(known_names: dict[str, str]) -> list[dict[str, Any]]:
-    runs = sorted((read_plan(path) for path in STATE.glob("code/*/plan.json")), key=lambda run: run["start"])
-    for run in runs:
-        if run["id"] in known_names:
-            run["names"] = [known_names[run["id"]]]
-        add_record(run)
+def add_output(runs: list[dict[str, Any]]) -> None:
+    """Adds the time of each run's last output. Without a record or a backoffLimit, only the directories of the logs have the names."""
+    last_output = {name: max(list_times((LOGS / name).glob("*.log")), default=0) for name in record_reader.list_names(LOGS)}
+    unclaimed = sorted(last_output.keys() - {name for run in runs for name in run["names"]})
+    unclaimed_output = max((last_output[name] for name in unclaimed), default=0)
+    if len(unclaimed) > MAX_POSSIBLE_NAMES:
+        unclaimed[MAX_POSSIBLE_NAMES:] = ["another run"]
 
-    # Without a record or a backoffLimit, only the directories of the logs have the names.
-    unclaimed = sorted({path.name for path in LOGS.glob("*")} - {name for run in runs for name in run["names"]})
-    later_names: set[str] = set()
     for run in reversed(runs):
+        # A TrainJob appends to the logs of an earlier one with its name, so they count only for the last.
+        run["lastOutput"] = max(run["start"], last_output.pop(run["names"][0], 0) if run["names"] else unclaimed_output)
         run["names"] = run["names"] or unclaimed
-        logs = [path for name in set(run["names"]) - later_names for path in (LOGS / name).glob("*.log")]
-        run["lastOutput"] = max([run["start"], *list_times(logs)])
-        if run["names"] is not unclaimed:
-            later_names.update(run["names"])  # A TrainJob appends to the logs of an earlier one with its name.
+
+
+def list_runs(own_name: str, known_names: dict[str, str]) -> list[dict[str, Any]]:
+    names = {**known_names, **dict(file.partition("-")[::2] for file in record_reader.list_names(ATTEMPTS))}
+    entries = {entry.id: entry for entry in record_reader.find(HERE)}
+    runs = []
+    for run_id, start in sorted(record_reader.find_starts(HERE).items(), key=lambda item: item[1]):
+        run: dict[str, Any] = {"id": run_id, "start": start, "names": [names[run_id]] if run_id in names else []}
+        if run_id in entries:
+            add_record(run, entries[run_id])
+        runs.append(run)
+    add_output(runs)
+
+    # A plan can be large. It matters for a later run, whose upload can have replaced files, and to compare a run that has no record.
+    own_start = max((run["start"] for run in runs if run["names"] == [own_name]), default=math.inf)
+    lacks_record = any("end" not in run for run in runs)
+    for run in runs:
+        if "end" not in run or run["start"] > own_start or (lacks_record and run["start"] == own_start):
+            add_plan(run)
     return runs
 
 
-def main(directory: str, known_names: str) -> None:
+def main(directory: str, own_name: str, known_names: str) -> None:
     try:
         os.chdir(directory)
     except OSError:
         print("[]")  # The copy reports the error.
     else:
-        print(json.dumps(list_runs(json.loads(known_names))))
+        print(json.dumps(list_runs(own_name, json.loads(known_names))))
     sys.stdout.flush()
     sys.stdin.buffer.read()  # A container runtime can drop the output that is in transit when a process exits.
 

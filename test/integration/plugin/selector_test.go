@@ -6,7 +6,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
@@ -33,6 +37,27 @@ func TestStatusTable(t *testing.T) {
 	expectStdout(t, s.Start(t, "status", "-l", "sweep=lr", "--sort-by=los", "-o", "name").ExpectExit(1, `"loss"`), "")
 }
 
+func TestStatusRankingLacksRun(t *testing.T) {
+	t.Parallel()
+	s := newSweep(t, nil, "a", "b", "c")
+	s.setState(t, "a", trainer.TrainJobComplete)
+	s.setState(t, "b", trainer.TrainJobComplete)
+	s.setState(t, "c", trainer.TrainJobComplete, trainer.Metric{Name: "loss", Value: "9"})
+
+	_, err := env.Core.CoreV1().Events(s.Namespace).Create(t.Context(), &corev1.Event{
+		ObjectMeta:     metav1.ObjectMeta{Name: "a"},
+		InvolvedObject: corev1.ObjectReference{Namespace: s.Namespace, Name: "a", UID: env.TrainJob(t, s.Namespace, "a").UID},
+		Reason:         trainjob.EventMetricsOmitted,
+		Message:        "metrics.json is ignored",
+	}, metav1.CreateOptions{})
+	harness.Must(t, err)
+
+	args := []string{"status", "-l", "sweep=lr", "--sort-by=loss", "-o", "name"}
+	failed := s.Start(t, args...).ExpectExit(1, `a: no value for "loss": metrics.json is ignored`, `b: no value for "loss"`, "--allow-missing")
+	expectStdout(t, failed, "")
+	expectStdout(t, s.Start(t, append(args, "--allow-missing")...).ExpectExit(0), namePrefix+"c\n"+namePrefix+"a\n"+namePrefix+"b\n")
+}
+
 func TestSelectorInvalidInput(t *testing.T) {
 	t.Parallel()
 	s := newSweep(t, nil, "a")
@@ -51,6 +76,13 @@ func TestSelectorInvalidInput(t *testing.T) {
 		"cp -l sweep a:out .":                   "omit the name",
 		"cp -l sweep --workdir=claim:dir out .": "pass only the claim",
 		"cp -l sweep out main_test.go":          "must be a directory",
+		"results a":                             "select directories with",
+		"results --workdir=None":                "a claim is required",
+		"results --workdir=claim:../a":          "invalid --workdir value",
+		"results --workdir=claim --descending":  "requires a metric",
+		"logs -l sweep --workdir=claim:dir":     "each TrainJob has its own directory",
+		"logs --workdir=claim":                  "a TrainJob name is required",
+		"logs gone --workdir=claim -f":          "--follow requires a TrainJob",
 		"wait":                                  "a TrainJob name is required",
 		"wait a --timeout=-1s":                  "must not be negative",
 	} {

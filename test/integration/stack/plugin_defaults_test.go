@@ -78,7 +78,7 @@ func TestPluginRunRequiresPlaceForResults(t *testing.T) {
 	t.Setenv("TRAINJOB_WORKDIR", "None")
 	expectTTL("", "")
 	expectTTL("--workdir=data", "604800")
-	p.Start(t, "cp", "gone:out", t.TempDir()).ExpectExit(1, "name its directory with --workdir CLAIM:DIR")
+	p.Start(t, "cp", "gone:out", t.TempDir()).ExpectExit(1, "name its claim with --workdir CLAIM")
 }
 
 // expectCredentials verifies that a TrainJob reads exactly these environment variables from a Secret that it owns.

@@ -162,7 +162,8 @@ func submitProject(t *testing.T, namespace, name string) {
 
 	// The TrainJob records the command line, so it must not have a path.
 	cmd := exec.CommandContext(t.Context(), filepath.Join(*binaries, "kubectl-trainjob"), "run", "-n", namespace, "--name", name,
-		"--runtime", harness.RuntimeName, "--workdir=results:gpt", "--retries=3", "--ttl=never", "--detach", "--", "python3", "train.py")
+		"--runtime", harness.RuntimeName, "--workdir=results:gpt", "--retries=3", "--ttl=never", "--detach",
+		"--label=sweep=lr", "--env=LR=0.3", "--", "python3", "train.py")
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+env.Cluster.Kubeconfig())
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -207,14 +208,20 @@ func runLauncher(t *testing.T, namespace, name string) []byte {
 	spec := env.TrainJob(t, namespace, name).Spec.Trainer
 	command := slices.Concat(spec.Command, spec.Args)
 	command[1] = strings.Replace(command[1], launch.RootDir, root, 1)
-	for _, attempt := range []string{"1", "2"} {
+	run := func(command []string, wantCode int, variables ...string) {
 		cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 		plugin.WriteFile(t, root, "message", "")
-		cmd.Env = append(os.Environ(), "TRAINJOB_ATTEMPT="+attempt, "TRAINJOB_TERMINATION_LOG="+filepath.Join(root, "message"))
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("the launcher failed: %v\n%s", err, out)
+		cmd.Env = slices.Concat(os.Environ(), variables, []string{"TRAINJOB_TERMINATION_LOG=" + filepath.Join(root, "message")})
+		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != wantCode {
+			t.Fatalf("got error %v from the launcher, want exit code %d:\n%s", err, wantCode, out)
 		}
 	}
+	run(command, 0, "TRAINJOB_ATTEMPT=1")
+
+	// Pod 1 fails, which leaves its marker.
+	fail := "until ls trainjob-logs/*/*-unfinished; do sleep 0.1; done; exit 1"
+	run(slices.Concat(command[:len(spec.Command)], []string{"sh", "-c", fail}), 1, "TRAINJOB_ATTEMPT=1", "JOB_COMPLETION_INDEX=1")
+	run(command, 0, "TRAINJOB_ATTEMPT=2")
 
 	archive, err := exec.CommandContext(t.Context(), "tar", "--owner=0", "--group=0", "--numeric-owner", "-C", root, "-c", "workdir").Output()
 	harness.Must(t, err)

@@ -27,6 +27,8 @@ const (
 	maxRunsBytes = 16 << 20
 	// maxListedNames is the maximum number of files or TrainJobs that a message names.
 	maxListedNames = 10
+	// maxPeriods limits the argument that holds the periods, and the work for each copied file.
+	maxPeriods = 100
 	// forever is the end of a period that has not ended.
 	forever = math.MaxInt64
 )
@@ -56,7 +58,7 @@ func (o *copyOptions) findOtherWriters(
 	}
 
 	var runs []transfer.Run
-	err = workdir.ReadOutput(ctx, c, pod, transfer.RunsCommand(d.Settings.Dir(), names), func(stdout io.Reader) error {
+	err = workdir.ReadOutput(ctx, c, pod, transfer.RunsCommand(d.Settings.Dir(), o.name, names), func(stdout io.Reader) error {
 		return json.NewDecoder(io.LimitReader(stdout, maxRunsBytes)).Decode(&runs)
 	})
 	if err != nil {
@@ -117,7 +119,7 @@ func otherWriters(name string, runs []transfer.Run, jobs map[string]*trainer.Tra
 		periods = append(periods, transfer.Period{Name: writer, Start: start, End: end})
 	}
 
-	periods = slices.DeleteFunc(periods, func(p transfer.Period) bool { return p.End < p.Start })
+	periods = limitPeriods(slices.DeleteFunc(periods, func(p transfer.Period) bool { return p.End < p.Start }))
 	switch {
 	case doubtful.Len() == 0:
 	case own == nil:
@@ -127,6 +129,21 @@ func otherWriters(name string, runs []transfer.Run, jobs map[string]*trainer.Tra
 	}
 
 	return periods, warning
+}
+
+// limitPeriods replaces the periods beyond maxPeriods with one that encloses them.
+func limitPeriods(periods []transfer.Period) []transfer.Period {
+	if len(periods) <= maxPeriods {
+		return periods
+	}
+
+	rest := transfer.Period{Name: "a later run", Start: forever}
+	for _, period := range periods[maxPeriods:] {
+		rest.Start = min(rest.Start, period.Start)
+		rest.End = max(rest.End, period.End)
+	}
+
+	return append(periods[:maxPeriods], rest)
 }
 
 // findEnd returns until when a run could write or, if that is not known, when it last did. job is nil

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,7 +69,7 @@ func copyAs(t *testing.T, name, dir string, jobs map[string]*trainer.TrainJob) (
 		names[id] = job.Name
 	}
 
-	command := transfer.RunsCommand(dir, names)
+	command := transfer.RunsCommand(dir, name, names)
 	list := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	list.Stderr = t.Output()
 	listed, err := list.Output()
@@ -124,10 +125,16 @@ func TestOtherWriters(t *testing.T) {
 		"it continues the other":      {runs: [][]file{recordedRun("a", 9, 51), recordedRun("best", 52, 60)}},
 		"the other continues it":      {runs: [][]file{recordedRun("best", 1, 9), recordedRun("a", 40, 60)}, wantWriters: "a"},
 		"an earlier run had its name": {runs: [][]file{recordedRun("best", 1, 9), best}},
-		"no records":                  {runs: [][]file{oldRun("a", 11, 12), best}, wantWriters: "a"},
-		"no records and no names":     {runs: [][]file{oldRun("a", 11, 12), oldRun("b", 11, 12), best}, wantWriters: "a or b"},
-		"no record, and earlier":      {runs: [][]file{oldRun("a", 1, 2), best}, wantWarning: "had ended when best started: a"},
-		"no record, but its status":   {runs: [][]file{oldRun("a", 11, 12), best}, jobs: map[string]*trainer.TrainJob{"a11": finished}},
+		"a later run has uploaded it": {
+			runs: [][]file{recordedRun("best", 1, 9), recordedRun("a", 51, 60), {
+				{name: ".trainjob/code/a51/plan.json", minute: 51, text: `{"upload": {}, "place": [["out/model.pt", null, "x"]]}`},
+			}},
+			wantWriters: "a",
+		},
+		"no records":                {runs: [][]file{oldRun("a", 11, 12), best}, wantWriters: "a"},
+		"no records and no names":   {runs: [][]file{oldRun("a", 11, 12), oldRun("b", 11, 12), best}, wantWriters: "a or b"},
+		"no record, and earlier":    {runs: [][]file{oldRun("a", 1, 2), best}, wantWarning: "had ended when best started: a"},
+		"no record, but its status": {runs: [][]file{oldRun("a", 11, 12), best}, jobs: map[string]*trainer.TrainJob{"a11": finished}},
 		"no record, and still running": {
 			runs:        [][]file{oldRun("a", 1, 2), best},
 			jobs:        map[string]*trainer.TrainJob{"a1": running},
@@ -151,11 +158,7 @@ func TestOtherWriters(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			for _, files := range append(tc.runs, []file{{name: "out/model.pt", minute: 50}, {name: "out/older.pt"}}) {
-				for _, f := range files {
-					path := filepath.Join(dir, f.name)
-					must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(f.text), 0o644)))
-					must(t, os.Chtimes(path, atMinute(f.minute), atMinute(f.minute)))
-				}
+				writeFiles(t, dir, files)
 			}
 
 			result, dest, warning := copyAs(t, "best", dir, tc.jobs)
@@ -172,5 +175,48 @@ func TestOtherWriters(t *testing.T) {
 				t.Errorf("got the errors %v and %v, and withheld %v, want at most the model to be missing", modelErr, olderErr, result.Withheld)
 			}
 		})
+	}
+}
+
+func writeFiles(t *testing.T, dir string, files []file) {
+	for _, f := range files {
+		path := filepath.Join(dir, f.name)
+		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(f.text), 0o644)))
+		must(t, os.Chtimes(path, atMinute(f.minute), atMinute(f.minute)))
+	}
+}
+
+func TestManyRuns(t *testing.T) {
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("install python3")
+	}
+
+	// Without a limit, the periods of the later runs exceed the size of an argument.
+	const count = 2000
+	name := func(i int) string { return fmt.Sprintf("a-run-with-a-rather-long-name-%d-", i) }
+	dir := t.TempDir()
+	for i := range count {
+		writeFiles(t, dir, recordedRun(name(i), 10*i, 10*i+5))
+	}
+	writeFiles(t, dir, []file{{name: "out/model.pt", minute: 10*count - 7}})
+
+	list := func(name string) (runs []transfer.Run) {
+		command := transfer.RunsCommand(dir, name, map[string]string{})
+		listed, err := exec.CommandContext(t.Context(), command[0], command[1:]...).Output()
+		must(t, errors.Join(err, json.Unmarshal(listed, &runs)))
+
+		return runs
+	}
+
+	// Only a plan has the digest of the code.
+	runs := list(name(count - 1))
+	if len(runs) != count || slices.ContainsFunc(runs, func(run transfer.Run) bool { return run.Code != "" }) {
+		t.Errorf("got %d runs, or some whose plan was read, want %d from their records", len(runs), count)
+	}
+
+	periods, _ := otherWriters(name(0), list(name(0)), nil)
+	last := periods[len(periods)-1]
+	if model := float64(atMinute(10*count - 7).Unix()); len(periods) > maxPeriods+1 || model < last.Start || model > last.End {
+		t.Errorf("got %d periods that end with %+v, want few that include the last run's model", len(periods), last)
 	}
 }

@@ -38,6 +38,8 @@ type listedJob struct {
 	Metrics map[string]string `json:"metrics,omitempty"`
 	// values holds the same metrics with their origins.
 	values []trainer.Metric
+	// metricsWarning describes what the result lacks.
+	metricsWarning string
 }
 
 // jobList is like history.Page, and can span several pages.
@@ -73,12 +75,9 @@ func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
 		runs[i] = o.newRun(&list.Jobs[i], now)
 	}
 
-	sortErr := describe.Sort(runs, o.order)
-	if o.printer.Format() != "" {
-		if sortErr != nil {
-			return sortErr
-		}
-		describe.WarnAboutOrder(o.ErrOut, runs, o.order)
+	sortErr := describe.Rank(o.ErrOut, runs, o.order, o.printer.Format())
+	if sortErr != nil && o.printer.Format() != "" {
+		return sortErr
 	}
 
 	total := len(runs)
@@ -157,6 +156,7 @@ func (o *historyOptions) readMetrics(ctx context.Context, c *historyClient, jobs
 		}
 
 		job.values = record.Metrics()
+		job.metricsWarning = describe.FindMetricsWarning(record.Events)
 	})
 
 	return context.Cause(ctx)
@@ -180,7 +180,7 @@ func (o *historyOptions) newRun(job *listedJob, now time.Time) describe.Run[list
 		row.Leading = slices.Insert(row.Leading, 0, job.Namespace)
 	}
 
-	run := describe.Run[listedJob]{Item: *job, Name: job.Name, State: job.State, Row: row}
+	run := describe.Run[listedJob]{Item: *job, Name: job.Name, State: job.State, Row: row, MetricsWarning: job.metricsWarning}
 	run.SetMetrics(job.values, job.Restarts)
 	run.Item.Metrics = run.Metrics
 

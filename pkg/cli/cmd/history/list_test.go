@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/history/store"
 	"github.com/trainjob/controller/pkg/history/web"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -94,6 +96,22 @@ func TestHistoryOfSweep(t *testing.T) {
 				t.Errorf("got control characters in %q", out)
 			}
 		})
+	}
+}
+
+func TestHistoryRankingLacksRun(t *testing.T) {
+	ignored := newRecord(1, "lr")
+	event := corev1.Event{Reason: trainjob.EventMetricsOmitted, Message: "metrics.json is ignored"}
+	event.UID = "event"
+	ignored.Events = []corev1.Event{event}
+	server := startServer(t, []history.Change{newRecord(0, "lr", "1"), ignored})
+
+	code, out := runHistory(t, server, "--sort-by=loss", "-o", "name")
+	if code == 0 || strings.Contains(out, "/run-0") || !strings.Contains(out, `run-1: no value for "loss": metrics.json is ignored`) {
+		t.Errorf("got exit code %d, want an error with the cause, and no name:\n%s", code, out)
+	}
+	if code, out := runHistory(t, server, "--sort-by=loss", "-o", "name", "--allow-missing"); code != 0 || !strings.Contains(out, "/run-0\n") {
+		t.Errorf("got exit code %d, want the names:\n%s", code, out)
 	}
 }
 

@@ -1,11 +1,17 @@
 package logs
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"math"
+	"os"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
@@ -20,23 +26,34 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// claimReader runs a command where the working directory of a TrainJob is mounted, and passes its output to read.
-type claimReader func(
-	ctx context.Context, c *cluster.Client, errOut *output.Writer, name string, command []string, read func(io.Reader) error,
-) error
+// claimReader calls use for each log that a query selects in the working directory of its TrainJob, or in
+// that of --workdir.
+type claimReader func(ctx context.Context, c *cluster.Client, errOut *output.Writer, query transfer.LogQuery, use logUser) error
+
+// logUser receives a log from a directory.
+type logUser func(dir *launch.Workdir, header transfer.LogHeader, log io.Reader) error
 
 // readInHelperPod is the claimReader of the command.
-func readInHelperPod(
-	ctx context.Context, c *cluster.Client, errOut *output.Writer, name string, command []string, read func(io.Reader) error,
-) error {
-	o := &workdir.Options{Options: &cmdutil.Options{Stderr: errOut}}
-	d, err := o.FindDirectory(ctx, c, name)
+func (l *logOptions) readInHelperPod(ctx context.Context, c *cluster.Client, errOut *output.Writer, query transfer.LogQuery, use logUser) error {
+	o := l.claim
+	o.Options = &cmdutil.Options{IOStreams: o.IOStreams, Stderr: errOut}
+	if query.ID != "" {
+		o.Workdir = "" // The TrainJob exists, and has its claim.
+	}
+
+	d, err := o.FindDirectory(ctx, c, query.Name)
 	if err != nil {
 		return err
 	}
 
 	return o.WithHelperPod(ctx, c, d, workdir.Helper{Command: "logs", Memory: resource.MustParse("256Mi")}, func(pod *corev1.Pod) error {
-		return workdir.ReadOutput(ctx, c, pod.Name, command, read)
+		if err := o.Locate(ctx, c, pod.Name, d); err != nil {
+			return err
+		}
+
+		return workdir.ReadOutput(ctx, c, pod.Name, transfer.LogsCommand(d.Settings.Dir(), query), func(stdout io.Reader) error {
+			return transfer.ReceiveLogs(stdout, func(header transfer.LogHeader, log io.Reader) error { return use(d.Settings.Workdir, header, log) })
+		})
 	})
 }
 
@@ -60,12 +77,17 @@ func trainingIndexes(containers []podlogs.Container) []int {
 	return indexes
 }
 
-// needsClaim reports whether the flags select a log that only the claim of a finished run has in
-// full. live holds the indexes of the selected pods that still have their log.
+// selectsTraining reports whether the flags select the logs that a claim has.
+func (l *logOptions) selectsTraining() bool {
+	return !l.Previous && (l.Container == "" || l.Container == trainer.ContainerNode)
+}
+
+// needsClaim reports whether the flags select a log that only the claim of a finished or suspended run
+// has in full. live holds the indexes of the selected pods that still have their log.
 func (l *logOptions) needsClaim(job *trainer.TrainJob, live []int) bool {
 	settings, _ := launch.GetSettings(job)
-	selectsTraining := !l.Previous && (l.Container == "" || l.Container == trainer.ContainerNode)
-	if settings.Workdir == nil || !selectsTraining || !trainjob.IsFinished(job) || !hasRun(job) {
+	hasStopped := trainjob.IsFinished(job) || trainjob.IsSuspended(job)
+	if settings.Workdir == nil || !l.selectsTraining() || !hasStopped || !hasRun(job) {
 		return false
 	}
 
@@ -83,30 +105,7 @@ func (l *logOptions) printFromClaim(ctx context.Context, c *cluster.Client, job 
 	}
 
 	settings, _ := launch.GetSettings(job)
-	query := transfer.LogQuery{
-		Name:       settings.Name,
-		ID:         settings.ID,
-		MinAttempt: 1, // An attempt that only repeats an upload has no log there.
-		MaxAttempt: job.Status.Restarts + 1,
-		Index:      max(l.Index, -1),
-		Omit:       live,
-		Tail:       l.Tail,
-	}
-	if l.attempt > 0 {
-		query.MinAttempt = l.attempt
-		query.MaxAttempt = l.attempt
-	}
-
-	err := l.readClaim(ctx, c, l.ErrOut, job.Name, transfer.LogsCommand(settings.Dir(), query), func(stdout io.Reader) error {
-		return transfer.ReceiveLogs(stdout, func(header transfer.LogHeader, log io.Reader) error {
-			if !printed {
-				l.printClaimNotice(settings, header)
-			}
-			printed = true
-
-			return l.PrintFile(header.Index, log)
-		})
-	})
+	printed, err := l.printQuery(ctx, c, transfer.LogQuery{Name: job.Name, ID: settings.ID, MaxAttempt: job.Status.Restarts + 1, Omit: live})
 	if err != nil && !printed && ctx.Err() == nil {
 		l.ErrOut.Printf("Warning: cannot read the logs in directory %s: %s\n", settings.Workdir, cmdutil.ErrorWithHint(err))
 		return false, nil
@@ -115,8 +114,70 @@ func (l *logOptions) printFromClaim(ctx context.Context, c *cluster.Client, job 
 	return printed, err
 }
 
-func (l *logOptions) printClaimNotice(settings launch.Settings, header transfer.LogHeader) {
-	l.ErrOut.Printf("This is the log of attempt %d, from directory %s.\n", header.Attempt, settings.Workdir)
+// needsOnlyClaim reports whether the user has selected a directory, or the TrainJob is gone and the user
+// has named its claim.
+func (l *logOptions) needsOnlyClaim(ctx context.Context, c *cluster.Client, name string) bool {
+	if l.selectsDirectory() {
+		return true
+	}
+	if claim := cmp.Or(l.claim.Workdir, os.Getenv(workdir.EnvDefault)); claim == "" || claim == launch.NoWorkdir {
+		return false
+	}
+
+	_, err := c.GetJob(ctx, name)
+
+	return apierrors.IsNotFound(err) && !cluster.IsMissingResource(err)
+}
+
+// printWithoutJob prints the logs of a directory's last run with a name or, if name is "", of its last run.
+func (l *logOptions) printWithoutJob(ctx context.Context, c *cluster.Client, name string) error {
+	switch {
+	case l.Follow: // The exit code would claim that the run has completed.
+		return errors.New("--follow requires a TrainJob that exists, and no --workdir CLAIM:DIR: omit it to print the logs on the claim")
+	case !l.selectsTraining():
+		return errors.New("a claim has only the logs of the training containers: omit --container and --previous")
+	case l.hasAttempt() && l.attempt < 1:
+		return fmt.Errorf("invalid --attempt value %d: must be at least 1", l.attempt)
+	}
+
+	printed, err := l.printQuery(ctx, c, transfer.LogQuery{Name: name, MaxAttempt: math.MaxInt32})
+	if err != nil || printed {
+		return err
+	}
+
+	advice := `"kubectl trainjob results" lists the directories and their runs`
+	if l.hasAttempt() || l.Index >= 0 {
+		advice = "omit --attempt and --index to print all logs of the last attempt"
+	}
+
+	return fmt.Errorf("the directory has no such log of %s: %s", cmp.Or(name, "any run"), advice)
+}
+
+// printQuery prints the logs that both a query and the flags select, and reports whether there were any.
+func (l *logOptions) printQuery(ctx context.Context, c *cluster.Client, query transfer.LogQuery) (printed bool, _ error) {
+	query.MinAttempt = 1 // An attempt that only repeats an upload has no log there.
+	query.Index = max(l.Index, -1)
+	query.Tail = l.Tail
+	if l.attempt > 0 {
+		query.MinAttempt = l.attempt
+		query.MaxAttempt = l.attempt
+	}
+
+	err := l.readClaim(ctx, c, l.ErrOut, query, func(dir *launch.Workdir, header transfer.LogHeader, log io.Reader) error {
+		if !printed {
+			l.printClaimNotice(dir, query, header)
+		}
+		printed = true
+
+		return l.PrintFile(header.Index, log)
+	})
+
+	return printed, err
+}
+
+func (l *logOptions) printClaimNotice(dir *launch.Workdir, query transfer.LogQuery, header transfer.LogHeader) {
+	run := output.TextIf(query.Name == "", " of "+output.CollapseWhitespace(header.Name))
+	l.ErrOut.Printf("This is the log of attempt %d%s, from directory %s.\n", header.Attempt, run, dir)
 	if header.Reused {
 		l.ErrOut.Printf("Warning: it can start with the output of an earlier TrainJob that had the same name\n")
 	}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,11 +25,13 @@ import (
 	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/cli/podlogs"
+	"github.com/trainjob/controller/pkg/cli/transfer"
+	"github.com/trainjob/controller/pkg/cli/workdir"
 	"github.com/trainjob/controller/pkg/trainjob/savedlogs"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-func denyClaim(context.Context, *cluster.Client, *output.Writer, string, []string, func(io.Reader) error) error {
+func denyClaim(context.Context, *cluster.Client, *output.Writer, transfer.LogQuery, logUser) error {
 	return errors.New(`you cannot create resource "pods/exec"`)
 }
 
@@ -40,13 +41,15 @@ func readLocally(t *testing.T, dir string) claimReader {
 		t.Skip("install python3")
 	}
 
-	return func(ctx context.Context, _ *cluster.Client, _ *output.Writer, _ string, command []string, read func(io.Reader) error) error {
-		command[slices.Index(command, launch.ClaimDir+"/gpt")] = dir
+	return func(ctx context.Context, _ *cluster.Client, _ *output.Writer, query transfer.LogQuery, use logUser) error {
+		command := transfer.LogsCommand(dir, query)
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 		cmd.Stderr = t.Output()
 		stdout, err := cmd.Output()
 
-		return errors.Join(err, read(bytes.NewReader(stdout)))
+		return errors.Join(err, transfer.ReceiveLogs(bytes.NewReader(stdout), func(header transfer.LogHeader, log io.Reader) error {
+			return use(&launch.Workdir{Claim: "results", Dir: "gpt"}, header, log)
+		}))
 	}
 }
 
@@ -60,6 +63,10 @@ func TestLogsFromClaim(t *testing.T) {
 		age  time.Duration
 	}{
 		".trainjob/code/" + settings.ID + "/plan.json": {age: time.Hour},
+		"trainjob-logs/a/run-" + settings.ID + ".json": {text: `{"attempts": [{}]}`},
+		"trainjob-logs/a/run-earlier.json":             {text: `{"attempts": [{}]}`, age: 2 * time.Hour},
+		"trainjob-logs/b/run-b.json":                   {text: `{"attempts": [{}]}`, age: 3 * time.Hour},
+		"trainjob-logs/b/pod-0-attempt-001.log":        {text: "of b\n", age: 3 * time.Hour},
 		"trainjob-logs/a/pod-0-0-attempt-001.log":      {text: "first\n" + long + "last\n"},
 		"trainjob-logs/a/pod-0-0-attempt-002.log":      {text: "2027-01-01T00:00:00Z one\n\x1b[2Jtwo\n"},
 		"trainjob-logs/a/pod-1-0-attempt-002.log":      {text: "three\nfour"},
@@ -91,7 +98,10 @@ func TestLogsFromClaim(t *testing.T) {
 
 	const first, second = "[pod 0] 2027-01-01T00:00:00Z one\n[pod 0] two\n", "[pod 1] three\n[pod 1] four\n"
 	for name, tc := range map[string]struct {
-		failed  bool
+		failed    bool
+		suspended bool
+		// args replaces the name of the TrainJob with the value of --workdir, and a name.
+		args    []string
 		pods    []runtime.Object
 		attempt int32
 		index   int
@@ -110,6 +120,12 @@ func TestLogsFromClaim(t *testing.T) {
 		"a pod that never ran":                {index: 2, tail: -1, wantErr: "has no pod with index 2"},
 		"the file of a deleted TrainJob":      {attempt: 3, index: 0, tail: -1, wantErr: "has no saved log"},
 		"a failed upload":                     {failed: true, index: -1, tail: -1, want: first + second + "upload failed\n"},
+		"a suspended run":                     {suspended: true, index: -1, tail: -1, want: first + second},
+		"a deleted run":                       {args: []string{"results", "b"}, index: -1, tail: -1, want: "[pod 0] of b\n"},
+		"the last run with a name":            {args: []string{"results:gpt", "a"}, index: -1, tail: -1, want: first + second},
+		"the last run of a directory":         {args: []string{"results:gpt", ""}, index: 1, tail: -1, want: second},
+		"a name that the directory lacks":     {args: []string{"results:gpt", "c"}, index: -1, tail: -1, wantErr: "no such log of c"},
+		"a deleted run without a claim":       {args: []string{"", "b"}, index: -1, tail: -1, wantErr: "pass --workdir CLAIM"},
 		"the cause of an attempt":             {failed: true, attempt: 3, index: -1, tail: -1, want: "upload failed\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -118,7 +134,11 @@ func TestLogsFromClaim(t *testing.T) {
 			job.Status.Resources.NumNodes = new(int32(2))
 			job.Status.FirstRunningTime = &metav1.Time{Time: builders.Epoch}
 			job.Status.LastFailure = &trainer.Failure{Attempt: 3, ReplicatedJob: "upload"}
-			if !tc.failed {
+			if tc.suspended {
+				job.Status.Conditions = nil
+				job.Status.State = trainer.TrainJobSuspended
+				job.Spec.Suspend = new(true)
+			} else if !tc.failed {
 				job.Status.Conditions = nil
 				builders.State(trainer.TrainJobComplete, "Done", builders.Epoch)(job)
 			}
@@ -138,7 +158,13 @@ func TestLogsFromClaim(t *testing.T) {
 				readClaim:  readLocally(t, dir),
 			}
 
-			err := l.run(t.Context(), c, job.Name)
+			t.Setenv(workdir.EnvDefault, "")
+			name := job.Name
+			if tc.args != nil {
+				l.claim.Workdir, name = tc.args[0], tc.args[1]
+			}
+
+			err := l.run(t.Context(), c, name)
 			if (err != nil) != (tc.wantErr != "") || (err != nil && !strings.Contains(err.Error(), tc.wantErr)) {
 				t.Errorf("got error %v, want %q", err, tc.wantErr)
 			}

@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/cmdutil"
 	"github.com/trainjob/controller/pkg/cli/podlogs"
+	"github.com/trainjob/controller/pkg/cli/workdir"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -30,12 +33,15 @@ type logOptions struct {
 	attempt int32
 	// hasAttempt reports whether --attempt is set.
 	hasAttempt func() bool
-	readClaim  claimReader
+	// claim holds the flags that select a directory, and describe a helper pod.
+	claim     workdir.Options
+	readClaim claimReader
 }
 
 // NewCommand returns the logs command.
 func NewCommand(o *cmdutil.Options) *cobra.Command {
-	l := &logOptions{Selection: podlogs.Selection{Out: o.Stdout, ErrOut: o.Stderr}, readClaim: readInHelperPod}
+	l := &logOptions{Selection: podlogs.Selection{Out: o.Stdout, ErrOut: o.Stderr}, claim: workdir.Options{Options: o}}
+	l.readClaim = l.readInHelperPod
 	cmd := o.SetupJobCommand(&cobra.Command{
 		Use:   "logs (NAME | -l SELECTOR)",
 		Short: "Print the logs of a TrainJob's pods",
@@ -44,7 +50,8 @@ the TrainJob's name. Control characters, including colors, are removed.
 
 By default, it includes the training pods of the current attempt, and a step that is failing, such as
 an upload. If a failure has deleted pod 0, it prints the saved end of that pod's log.
-Once the pods of a finished run are gone, it reads their logs from the claim of --workdir, as cp does.
+Once the pods of a finished or suspended run are gone, it reads their logs from its claim, as cp does.
+If the TrainJob has been deleted, pass --workdir CLAIM.
 
 With --follow, the command continues through queueing, restarts and dropped connections, and prints each
 change of state to standard error. It exits when the TrainJob finishes, with code 0 only if it has completed.`,
@@ -60,13 +67,20 @@ change of state to standard error. It exits when the TrainJob finishes, with cod
   # Print the last lines of pod 0 in that attempt
   kubectl trainjob logs bert --attempt=2 --index=0
 
+  # Print the logs of a run that has been deleted
+  kubectl trainjob logs gpt-x7k2p --workdir results
+
   # Include the dataset and model initializers
   kubectl trainjob logs bert --all-pods`,
 	}, l.run)
+	l.acceptDirectory(cmd)
 	o.AcceptSelector(cmd, func(ctx context.Context, c *cluster.Client, jobs []trainer.TrainJob) error {
 		return l.runSelected(ctx, o, c, jobs)
 	})
 	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if cmd.Flags().Changed("selector") && l.selectsDirectory() {
+			return fmt.Errorf("invalid --workdir value %q: with --selector, each TrainJob has its own directory, so omit it", l.claim.Workdir)
+		}
 		if l.Follow && l.Previous {
 			return errors.New("--previous cannot be used with --follow: remove one of them")
 		}
@@ -83,9 +97,32 @@ change of state to standard error. It exits when the TrainJob finishes, with cod
 	flags.Int64Var(&l.Tail, "tail", -1, "Number of recent lines to print per container. Defaults to all lines.")
 	flags.DurationVar(&l.Since, "since", 0, "Only print logs newer than a relative duration like 5s, 2m, or 3h. Defaults to all logs.")
 	l.addAttemptFlag(cmd)
+	l.claim.AddFlags(flags)
 
 	return cmd
 }
+
+// acceptDirectory lets --workdir CLAIM:DIR stand in for the name that cmd requires.
+func (l *logOptions) acceptDirectory(cmd *cobra.Command) {
+	requireName := cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 && l.selectsDirectory() {
+			return nil
+		}
+		return requireName(cmd, args)
+	}
+
+	runName := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			args = []string{""}
+		}
+		return runName(cmd, args)
+	}
+}
+
+// selectsDirectory reports whether the user has passed --workdir CLAIM:DIR.
+func (l *logOptions) selectsDirectory() bool { return strings.Contains(l.claim.Workdir, ":") }
 
 // runSelected prints the logs of several TrainJobs: in the order of their names or, with --follow,
 // as the lines arrive.
@@ -109,6 +146,20 @@ func (l *logOptions) runSelected(ctx context.Context, o *cmdutil.Options, c *clu
 }
 
 func (l *logOptions) run(ctx context.Context, c *cluster.Client, name string) error {
+	if l.needsOnlyClaim(ctx, c, name) {
+		return l.printWithoutJob(ctx, c, name)
+	}
+
+	err := l.printWithJob(ctx, c, name)
+	if apierrors.IsNotFound(err) && !cluster.IsMissingResource(err) && l.claim.Workdir == "" {
+		return fmt.Errorf("%s\nIf it has run on a claim, pass --workdir CLAIM to print its logs from there", cmdutil.ErrorWithHint(err))
+	}
+
+	return err
+}
+
+// printWithJob prints the logs of a TrainJob that exists.
+func (l *logOptions) printWithJob(ctx context.Context, c *cluster.Client, name string) error {
 	if l.hasAttempt() {
 		return l.printAttempt(ctx, c, name)
 	}

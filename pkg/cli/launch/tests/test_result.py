@@ -36,10 +36,11 @@ class ResultTest(PodTest):
         self.assertIn(reason, warning)
         self.assertIn(f"Warning: {warning}\n", output)
         self.assertIn(warning, (self.root.dir / f"trainjob-logs/{run}/pod-0-attempt-001.log").read_text())
-        self.assertEqual((metrics, self.record(run)["metrics"]), ({}, {}))
+        self.assertEqual((metrics, self.record(run)["metrics"], self.record(run)["metricsWarning"]), ({}, {}, warning))
 
     def test_record(self):
-        source = {"commit": "abc", "modified": True, "image": "pytorch:1"}
+        source = {"commit": "abc", "modified": True, "image": "pytorch:1", "labels": {"sweep": "lr"}, "env": {"LR": "$(A)"}}
+        source.update(nodes=2, elastic=True, processes=4, gpus=4)
         settings = json.loads(self.root.settings("a", **source, messagePath=str(self.message)))
         launcher = self.root.command("a", "")[:2] + [json.dumps({**settings, "command": "train.py --token ***"}), "sh", "-c"]
         self.message.touch()
@@ -109,7 +110,57 @@ class ResultTest(PodTest):
             self.run_with_file(content.encode(encoding), run=f"run{run}")
             warning, metrics = self.reported()
             self.assertEqual(metrics, {"loss": "NaN", "eval.f1": 0.001, "eval.max": "-Infinity"})
-            self.assertIn('"model", "steps", "done", "nnn', warning)
+            self.assertRegex(warning, 'omits 1 of .*: "n+"$')
+
+    def test_other_values_cause_no_warning(self):
+        self.assertNotIn("Warning", self.run_with_file({"loss": 0.1, "model": "gpt", "losses": [2, 1], "seed": None}))
+        self.assertEqual(self.reported(), ("", {"loss": 0.1}))
+
+    def test_numbers_as_text(self):
+        for run, content in enumerate([{"loss": "low"}, {"loss": "0.1", "epoch": 1}, {"loss": "tensor(0.1)", "epoch": 1}]):
+            self.run_with_file(content, run=f"run{run}")
+            self.assertRegex(self.reported()[0], 'omits 1 of .*: "loss"$')
+
+    def test_long_nested_keys(self):
+        """Each number would repeat half a megabyte of keys, which exceeds the limit on the launcher's memory."""
+        source = self.root.path / "source"
+        source.write_text(json.dumps({"loss": 1, "a" * 250_000: {"b" * 250_000: {str(i): 1 for i in range(30_000)}}}))
+        self.message.touch()
+        launcher = self.root.command("a", f"cp {source} metrics.json", messagePath=str(self.message))
+        self.finish(self.spawn(["/bin/sh", "-c", 'ulimit -d 500000; exec "$@"', "sh", *launcher]))
+        warning, metrics = self.reported()
+        self.assertEqual(metrics, {"loss": 1})
+        self.assertIn("omits 30000 of the values", warning)
+
+    def test_record_has_the_last_result_that_the_command_appends(self):
+        self.run_pod("a", f"""for loss in 2 1; do printf 'trainjob-metrics/v1\\n{{"loss": %s}}' $loss; done >> {self.message}""")
+        self.assertEqual(self.record()["metrics"], {"loss": 1})
+
+    def test_train_loss_after_restart(self):
+        first = {"train_loss": 3.9, "train_runtime": 100}
+        resumed = {"train_loss_after_restart": 3.9, "train_runtime": 100}
+        self.run_with_file(first, env={"TRAINJOB_ATTEMPT": "2"})  # The first attempt has started no pod.
+        self.assertEqual(self.reported(), ("", first))
+        self.run_with_file(first, env={"TRAINJOB_ATTEMPT": "2"})  # A resume keeps the number.
+        self.assertEqual((self.reported(), self.record()["metrics"]), (("", resumed), resumed))
+        self.run_with_file(first, run="b")
+        self.assertEqual(self.reported(), ("", resumed))
+        self.run_with_file(first, run="c", workdir=None, env={"TRAINJOB_ATTEMPT": "2"})
+        self.assertEqual(self.reported(), ("", resumed))
+        self.run_with_file({"train_loss": 1}, run="d")  # It is not from transformers.
+        self.assertEqual(self.reported(), ("", {"train_loss": 1}))
+
+    def test_evaluation_of_an_earlier_run(self):
+        evaluation = {"eval_loss": 0.5, "eval_runtime": 1.25}
+        self.run_with_file(evaluation)
+        self.run_with_file({**evaluation, "epoch": 2}, run="b")
+        warning, metrics = self.reported()
+        self.assertIn("equal those of the earlier run a", warning)
+        self.assertEqual((metrics, self.record("b")["metrics"]), ({"epoch": 2}, {"epoch": 2}))
+
+        for run, values in enumerate([{**evaluation, "eval_runtime": 1.5}, {"eval_loss": 0.5}]):  # Training is deterministic.
+            self.run_with_file(values, run=f"run{run}")
+            self.assertEqual(self.reported(), ("", values))
 
     def test_500_numbers(self):
         output = self.run_with_file({f"m{i}": i for i in range(500)})

@@ -8,7 +8,9 @@ import shutil
 import threading
 import time
 
-DIRECTORY = "trainjob-logs"
+from . import record_reader
+
+DIRECTORY = record_reader.LOGS
 MAX_FILE_BYTES = 1 << 30
 MAX_BUFFER_BYTES = 16 << 20
 PIPE_BYTES = 1 << 20

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import math
 import os
@@ -11,8 +10,8 @@ import stat
 from collections.abc import Iterator
 from typing import Any
 
-from . import record
-from .enter import RUNS
+from . import record_reader
+from .enter import STATE
 
 DEFAULT_FILE = "metrics.json"
 MAX_FILE_BYTES = 1 << 20
@@ -35,52 +34,77 @@ def read(directory: pathlib.Path, name: str, run: str) -> tuple[dict[str, float 
         data = file.read(MAX_FILE_BYTES + 1)
     if len(data) > MAX_FILE_BYTES:
         raise IgnoredError("it is larger than 1 MiB")
+    return parse(data)
 
+
+def parse(data: bytes) -> tuple[dict[str, float | str], list[str]]:
+    """Returns the numbers in a JSON object, and the names of those that it omits. Without any number, it names all values."""
     try:
         document = json.loads(data)  # It accepts NaN, and a byte order mark.
-        if not isinstance(document, dict):
-            raise IgnoredError('it must hold a JSON object, such as {"loss": 0.1}')
-        values = list(flatten(document))
     except (ValueError, RecursionError) as error:
         raise IgnoredError(f"it is not valid JSON: {error}") from error
+    if not isinstance(document, dict):
+        raise IgnoredError('it must hold a JSON object, such as {"loss": 0.1}')
 
     metrics: dict[str, float | str] = {}
     omitted = []
-    for key, value in values:
-        is_number = type(value) in (int, float) and len(str(value)) <= MAX_CHARACTERS
+    others = []
+    for key, value in flatten(document):
+        is_number = type(value) in (int, float)
         is_valid_name = 0 < len(key) <= MAX_CHARACTERS and key.isprintable() and key not in metrics
-        if is_number and is_valid_name and len(metrics) < MAX_METRICS:
+        if is_number and is_valid_name and len(str(value)) <= MAX_CHARACTERS and len(metrics) < MAX_METRICS:
             metrics[key] = value if math.isfinite(value) else json.dumps(value)  # Strict JSON has no NaN.
-        else:
+        elif is_number or is_quoted_number(value):
             omitted.append(key)
-    return metrics, omitted
-
-
-def flatten(document: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
-    for key, value in document.items():
-        if isinstance(value, dict):
-            yield from flatten(value, f"{prefix}{key}.")
         else:
-            yield prefix + key, value
+            others.append(key)  # Many scripts also write the name of the model, or a list of losses.
+    return metrics, omitted if metrics else omitted + others
+
+
+def is_quoted_number(value: Any) -> bool:
+    """Reports whether a script has written a number as text, as with f"{loss:.3f}" or str(tensor)."""
+    if not isinstance(value, str):
+        return False
+    try:
+        float(value)
+    except ValueError:
+        return value.startswith("tensor(")
+    return True
+
+
+def flatten(document: dict[str, Any]) -> Iterator[tuple[str, Any]]:
+    """Yields the values that are not objects. It cuts a name that is too long, which each nested value would otherwise repeat."""
+    levels = [("", iter(document.items()))]
+    while levels:
+        prefix, items = levels[-1]
+        for key, value in items:
+            name = (prefix + key)[: MAX_CHARACTERS + 1]
+            if isinstance(value, dict):
+                levels.append((f"{name}.", iter(value.items())))
+                break
+            yield name, value
+        else:
+            levels.pop()
 
 
 def check_writer(directory: pathlib.Path, name: str, run: str, written: float) -> None:
     """Raises IgnoredError unless only this run can have written a file. It compares only times from the volume's clock."""
     # A run's plan is written after its uploaded files, and before its first attempt starts the command.
-    plan = directory / RUNS / run / "plan.json"
+    plan = record_reader.get_plan_path(directory, run)
     try:
         started = plan.stat().st_mtime
     except FileNotFoundError:
-        raise IgnoredError(f"{RUNS.parent} was deleted, so it is unknown which TrainJob wrote it") from None
+        raise IgnoredError(f"{STATE} was deleted, so it is unknown which TrainJob wrote it") from None
     if written < started or (written == started and name in json.loads(plan.read_text())["upload"]):
         raise IgnoredError("this TrainJob did not write it. It was uploaded, or is from an earlier run")
 
     rivals = []
-    for other, ended in record.read_all(directory):
-        if other.get("id") != run and other.get("metricsFile") == name:
-            with contextlib.suppress(FileNotFoundError):  # That run has not unpacked its code.
-                if (directory / RUNS / str(other.get("id")) / "plan.json").stat().st_mtime <= written <= ended:
-                    rivals.append(str(other.get("name")))
+    starts = record_reader.find_starts(directory)
+    for other in record_reader.find(directory):
+        if other.id != run and starts.get(other.id, math.inf) <= written:
+            content = record_reader.read(other.path)
+            if content.values.get("metricsFile") == name and written <= content.end():
+                rivals.append(other.name)
     if rivals:
         raise IgnoredError(
             f"another TrainJob in this directory could have written it ({', '.join(rivals)}). "

@@ -12,7 +12,7 @@ import pathlib
 import threading
 from typing import Any, Callable
 
-from . import log, metrics, record
+from . import log, metrics, record, record_reader, resumed
 
 HEADER = "trainjob-metrics/v1"
 HOOK_HEADER = b"trainjob-hook/v1 "
@@ -42,6 +42,7 @@ class Result:
         self.record = record.Record(directory, settings, self.file) if settings.get("workdir") else None
         self.metrics: dict[str, float | str] = {}
         self.omitted: list[str] = []
+        self.note = ""
 
     def start(self) -> None:
         if self.record:
@@ -56,32 +57,37 @@ class Result:
         warnings = []
         values: dict[str, float | str] = {}
         # After a failure, any message would replace the end of the log, which the kubelet reports otherwise.
-        if succeeded and HEADER.encode() not in earlier:
+        if succeeded and HEADER.encode() in earlier:
+            values = find_own_result(earlier)
+        elif succeeded:
             if problem := call(self.read, READ_SECONDS):
                 warnings += self.report(earlier, {}, [], f"{self.file} is ignored: {problem}")
-            elif self.metrics or self.omitted:
+            elif self.metrics or self.omitted or self.note:
                 values = self.metrics
-                warnings += self.report(earlier, values, self.omitted, "")
+                warnings += self.report(earlier, values, self.omitted, self.note)
 
         if own := self.record:
-            problem = call(lambda: own.finish(code, crash, values), log.FLUSH_SECONDS)
+            warning = shorten(warnings[0]) if warnings else ""
+            problem = call(lambda: own.finish(code, crash, values, warning), log.FLUSH_SECONDS)
             if problem and succeeded:
                 warnings.append(f"cannot write {own.path}: {problem}")
         return warnings
 
     def read(self) -> None:
         try:
-            self.metrics, self.omitted = metrics.read(self.directory, self.file, self.settings["id"])
+            values, self.omitted = metrics.read(self.directory, self.file, self.settings["id"])
         except FileNotFoundError:
             if "metricsFile" in self.settings:
                 raise metrics.IgnoredError("it does not exist. Pod 0 must see the file before its command ends") from None
+            return
+        self.metrics, self.note = resumed.correct(values, self.directory, self.settings)
 
     def report(self, earlier: bytes, values: dict[str, float | str], omitted: list[str], problem: str) -> list[str]:
         """Appends as much to the termination message as the kubelet keeps of it, and returns the warnings for the log."""
         capacity = self.settings.get("messageBytes", MAX_MESSAGE_BYTES) - len(earlier)
         names = list(values)
         for count in range(len(names), -1, -1):
-            warning = problem or describe_omitted(self.file, names[count:] + omitted)
+            warning = "; ".join(filter(None, [problem, describe_omitted(self.file, names[count:] + omitted)]))
             message = format_message({name: values[name] for name in names[:count]}, warning)
             if len(message) <= capacity:
                 break
@@ -102,7 +108,7 @@ class PeerResult:
 
     def __init__(self, directory: pathlib.Path, settings: dict[str, Any]) -> None:
         self.settings = settings
-        self.path = pathlib.Path(f"{record.get_path(directory, settings)}.{log.pod_name()}-unfinished")
+        self.path = record_reader.get_marker_path(record.get_path(directory, settings), log.pod_name())
         self.creation = threading.Thread(target=self.create, daemon=True)
 
     def start(self) -> None:
@@ -127,7 +133,7 @@ class PeerResult:
 
 def read_message(settings: dict[str, Any]) -> bytes:
     with contextlib.suppress(OSError), open(message_path(settings), "rb") as file:
-        return file.read(MAX_MESSAGE_BYTES)
+        return file.read(metrics.MAX_FILE_BYTES)
     return b""
 
 
@@ -158,6 +164,13 @@ def find_hidden_crash(message: bytes) -> str:
     return ""
 
 
+def find_own_result(message: bytes) -> dict[str, float | str]:
+    """Returns the last result that the command itself has appended to the termination message, for the record."""
+    with contextlib.suppress(metrics.IgnoredError):
+        return metrics.parse(message.rpartition(HEADER.encode())[2].partition(b"\n")[2])[0]
+    return {}
+
+
 def describe_omitted(file: str, names: list[str]) -> str:
     if not names:
         return ""
@@ -165,8 +178,10 @@ def describe_omitted(file: str, names: list[str]) -> str:
     return f"the status omits {len(names)} of the values in {file}, which are not numbers or exceed its limits: {listed}"
 
 
-def format_message(values: dict[str, float | str], warning: str) -> bytes:
+def shorten(warning: str) -> str:
     line = " ".join(warning.split()).encode(errors="replace")
-    if len(line) > MAX_WARNING_BYTES:
-        line = line[:MAX_WARNING_BYTES].decode(errors="ignore").encode() + b"... See the log of pod 0"
-    return f"\n{HEADER} ".encode() + line + b"\n" + json.dumps(values, separators=(",", ":"), ensure_ascii=False).encode()
+    return line[:MAX_WARNING_BYTES].decode(errors="ignore") + ("... See the log of pod 0" if len(line) > MAX_WARNING_BYTES else "")
+
+
+def format_message(values: dict[str, float | str], warning: str) -> bytes:
+    return f"\n{HEADER} {shorten(warning)}\n".encode() + json.dumps(values, separators=(",", ":"), ensure_ascii=False).encode()
