@@ -36,6 +36,8 @@ func must(t *testing.T, err error) {
 type claim struct {
 	t    *testing.T
 	root string
+	// listed holds the output of the script for each top directory, because Python starts slowly.
+	listed map[string][]byte
 }
 
 func newClaim(t *testing.T) claim {
@@ -43,7 +45,7 @@ func newClaim(t *testing.T) claim {
 		t.Skip("install python3")
 	}
 
-	return claim{t: t, root: t.TempDir()}
+	return claim{t: t, root: t.TempDir(), listed: map[string][]byte{}}
 }
 
 var epoch = time.Now().Add(-24 * time.Hour).Truncate(time.Second).UTC()
@@ -93,15 +95,18 @@ func (c claim) run(top, flags string) (stdout, stderr string, err error) {
 	parent := cmdutil.NewOptions(genericiooptions.IOStreams{Out: &out, ErrOut: &errOut})
 	o := &resultsOptions{Options: workdir.Options{Options: parent}}
 	cmd := &cobra.Command{SilenceErrors: true, SilenceUsage: true, RunE: func(*cobra.Command, []string) error {
-		command := transfer.DirectoriesCommand(c.root, top, "")
-		script := exec.CommandContext(c.t.Context(), command[0], command[1:]...)
-		script.Stderr = &errOut
-		listed, err := script.Output()
-		if err != nil {
-			return err
+		if c.listed[top] == nil {
+			command := transfer.DirectoriesCommand(c.root, top, "")
+			script := exec.CommandContext(c.t.Context(), command[0], command[1:]...)
+			script.Stderr = &errOut
+			listed, err := script.Output()
+			if err != nil {
+				return err
+			}
+			c.listed[top] = listed
 		}
 
-		runs, err := transfer.ReceiveDirectories(bytes.NewReader(listed))
+		runs, err := transfer.ReceiveDirectories(bytes.NewReader(c.listed[top]))
 		must(c.t, err)
 
 		return o.print(&launch.Workdir{Claim: "results", Dir: top}, runs)
