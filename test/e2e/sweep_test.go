@@ -177,7 +177,9 @@ crash-… crash Failed - LR=0.3 … pod 0 exited with code 3`)
 
 	submit("suspended", "0.1").WaitFor("waiting for a drain")
 	command(0, "suspend suspended")
-	expectNoPods(p.scenario)
+	harness.Eventually(t, defaultTimeout, func() string {
+		return env.Kubectl(t, "-n", p.namespace, "get", "pods", "-o", "name", "-l", "jobset.sigs.k8s.io/jobset-name=suspended")
+	})
 	command(0, "logs suspended", "from directory suspended-", "waiting for a drain")
 
 	for i := range 1000 {
