@@ -130,12 +130,15 @@ func matchesAnyFile(ctx context.Context, root, pattern string, s spelling) (foun
 	return found
 }
 
+// escapeRegexp matches a character that a pattern makes literal.
+var escapeRegexp = regexp.MustCompile(`\\.`)
+
 // wildcardPart returns the end of a path that a matching pattern does not spell out, or "" if the
 // pattern has the path's base name.
 func wildcardPart(pattern, name string) string {
 	const wildcards = "*?["
 	pattern = strings.Trim(strings.TrimPrefix(strings.TrimSpace(pattern), "!"), "/")
-	if !strings.ContainsAny(path.Base(pattern), wildcards) {
+	if !strings.ContainsAny(escapeRegexp.ReplaceAllString(path.Base(pattern), ""), wildcards) {
 		return ""
 	}
 	literalDir, _ := path.Split(pattern[:strings.IndexAny(pattern, wildcards)])

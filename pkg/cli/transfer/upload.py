@@ -93,10 +93,24 @@ def write(path: pathlib.Path, upload_id: str) -> None:
             temporary.unlink()
 
 
+def make_directories(root: pathlib.Path, directory: pathlib.Path) -> None:
+    """Creates a directory in which the users who can write to the claim's top directory can add and remove archives."""
+    top = root.stat()
+    os.umask(~top.st_mode & 0o077)
+    current = root
+    for name in directory.relative_to(root).parts:
+        current /= name
+        if current.is_dir():
+            continue
+
+        current.mkdir(exist_ok=True)
+        with contextlib.suppress(OSError):  # Only root can change the owner, and only a member the group.
+            os.chown(current, top.st_uid if os.getuid() == 0 else -1, top.st_gid)
+
+
 def store(root: pathlib.Path, path: pathlib.Path, upload_id: str) -> None:
     request = json.loads(receive_exactly(receive_size()))
-    os.umask(~root.stat().st_mode & 0o077)  # Every user who can write to the claim can add and remove archives.
-    path.parent.mkdir(parents=True, exist_ok=True)
+    make_directories(root, path.parent)
     discard(path.parent, upload_id)
     is_stored = renew(path, request["digest"])
     remove_expired(path.parent, request["inUse"])
@@ -115,8 +129,9 @@ def main(action: str, root: str, name: str, upload_id: str) -> None:
             store(pathlib.Path(root), path, upload_id)
             print("stored", flush=True)
         except OSError as error:
-            fix = ". Make the claim's top directory writable for this user, or set fsGroup" if isinstance(error, PermissionError) else ""
-            print(f"user {os.getuid()} cannot write to {path.parent}: {error.strerror}{fix}", flush=True)
+            directory = os.path.dirname(error.filename or path)
+            fix = ". Make that directory writable for this user, or set fsGroup" if isinstance(error, PermissionError) else ""
+            print(f"user {os.getuid()} cannot write to {directory}: {error.strerror}{fix}", flush=True)
 
         while receive(CHUNK_BYTES):  # A container runtime can drop the output that is in transit when a process exits.
             pass

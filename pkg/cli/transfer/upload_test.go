@@ -102,6 +102,20 @@ func TestUploadPermissions(t *testing.T) {
 	}
 }
 
+func TestUploadKeepsOwnerOfClaim(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("only root can create files for another user")
+	}
+
+	root, u := t.TempDir(), newUpload(t)
+	shell(t, root, "chown 1000:3000 .")
+	expectSent(t, root, u, nil, true)
+	if got := shell(t, root, "find . -type d -exec stat -c %u:%g {} + | sort -u"); got != "1000:3000" {
+		t.Errorf("got directories of the owners %s, want only that of the claim", got)
+	}
+}
+
 func TestConcurrentUploads(t *testing.T) {
 	t.Parallel()
 	root, u := t.TempDir(), newUpload(t)

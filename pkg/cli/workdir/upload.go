@@ -67,7 +67,7 @@ func (o *Options) WithUploadPod(ctx context.Context, c *cluster.Client, target U
 // findClaimHolder returns the name of a running pod of the run command that keeps other nodes from
 // mounting a claim, and the path of the claim in it. The name is "" if there is none. claim can be nil.
 func findClaimHolder(ctx context.Context, c *cluster.Client, claim *corev1.PersistentVolumeClaim) (name, root string) {
-	if claim == nil || claim.Status.Phase != corev1.ClaimBound || isShared(claim) {
+	if claim == nil || claim.Status.Phase != corev1.ClaimBound || allowsManyWriters(claim) {
 		return "", ""
 	}
 
@@ -133,7 +133,7 @@ func newUploadPod(ctx context.Context, c *cluster.Client, target UploadTarget) (
 			return nil, err
 		}
 
-		if claim != nil && claim.Status.Phase != corev1.ClaimBound && !isShared(claim) {
+		if claim != nil && claim.Status.Phase != corev1.ClaimBound && !allowsManyWriters(claim) {
 			pod = helper.newPod(template, target.Workdir)
 			placeLikeTraining(pod, training, queue)
 

@@ -73,11 +73,9 @@ func AccessModes(claim *corev1.PersistentVolumeClaim) []corev1.PersistentVolumeA
 	return claim.Spec.AccessModes
 }
 
-// isShared reports whether several nodes can mount a claim.
-func isShared(claim *corev1.PersistentVolumeClaim) bool {
-	modes := AccessModes(claim)
-
-	return slices.Contains(modes, corev1.ReadWriteMany) || slices.Contains(modes, corev1.ReadOnlyMany)
+// allowsManyWriters reports whether several nodes can write to a claim.
+func allowsManyWriters(claim *corev1.PersistentVolumeClaim) bool {
+	return slices.Contains(AccessModes(claim), corev1.ReadWriteMany)
 }
 
 // IsBelow reports whether a path in a container is inside of dir.

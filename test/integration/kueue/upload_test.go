@@ -28,10 +28,10 @@ func TestUploadPodBindsClaim(t *testing.T) {
 {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: %s}, provisioner: kubernetes.io/no-provisioner, volumeBindingMode: WaitForFirstConsumer}
 ---
 {apiVersion: v1, kind: PersistentVolume, metadata: {name: %[1]s},
-  spec: {accessModes: [ReadWriteOnce], storageClassName: %[1]s, capacity: {storage: 1Gi}, hostPath: {path: /data}}}
+  spec: {accessModes: [ReadWriteOnce, ReadOnlyMany], storageClassName: %[1]s, capacity: {storage: 1Gi}, hostPath: {path: /data}}}
 ---
 {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: disk},
-  spec: {accessModes: [ReadWriteOnce], storageClassName: %[1]s, resources: {requests: {storage: 1Gi}}}}`, namespace))
+  spec: {accessModes: [ReadWriteOnce, ReadOnlyMany], storageClassName: %[1]s, resources: {requests: {storage: 1Gi}}}}`, namespace))
 	env.Kubectl(t, "-n", namespace, "apply", "-f", filepath.Join(dir, "claim.yaml"))
 
 	user := plugin.NewEditor(t, &env, namespace)

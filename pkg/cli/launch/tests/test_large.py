@@ -110,6 +110,19 @@ class CostTest(PodTest):
                 self.assertEqual(self.root.files(), make_project(run), round_number)
             shutil.rmtree(self.root.dir)
 
+    def test_next_attempt_does_not_wait(self):
+        self.root.pack(make_project("1"))
+        self.finish(self.start_child("a", kill_at=FILES, env={"TRAINJOB_ATTEMPT": "1"}), -signal.SIGKILL)
+        self.finish(self.start_child("a", env={"TRAINJOB_ATTEMPT": "2"}))
+        self.assertEqual(self.root.files(), make_project("1"))
+
+    def test_volume_below_an_uploaded_link(self):
+        self.root.pack({"data": "->sets", "sets/": ""})
+        program = "import sys; sys.path.insert(0, sys.argv[1]); from trainjob_launcher.unpack import unpack; "
+        program += "unpack(__import__('pathlib').Path(sys.argv[2]), sys.argv[3], 'a', {'data/images': '/volume'}, False)"
+        self.finish(self.spawn([sys.executable, "-B", "-c", program, SOURCE, self.root.path / "archive/code.tar.gz", self.root.dir]))
+        self.assertEqual(os.readlink(self.root.dir / "data/images"), "/volume")
+
     def test_two_runs_create_one_directory(self):
         self.root.pack(make_project("1"))
         for pod in [self.start(run, "test $(ls lib/*/*.py | wc -l) = 400") for run in "abcd"]:

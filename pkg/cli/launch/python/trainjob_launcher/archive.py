@@ -85,8 +85,20 @@ def list_entries(archive: tarfile.TarFile, volumes: dict[str, str]) -> list[Entr
         else:
             entries.append(Entry(member.name, hashlib.sha256(read(archive, member)).hexdigest(), member.mode, member))
 
-    links = [Entry(name, "link to " + target, target=target) for name, target in volumes.items() if os.path.abspath(name) != target]
-    return entries + links
+    links = {entry.name: entry.target for entry in entries if entry.target}
+    for name, target in volumes.items():
+        if os.path.abspath(name) != target:
+            entries.append(Entry(follow_links(name, links), "link to " + target, target=target))
+    return entries
+
+
+def follow_links(name: str, links: dict[str, str]) -> str:
+    """Returns the real path of one that is below an uploaded link to another uploaded directory."""
+    for link, target in links.items():
+        if name.startswith(f"{link}/"):
+            real = os.path.normpath(os.path.join(os.path.dirname(link), target, os.path.relpath(name, link)))
+            return name if real.startswith(("/", "../")) else real
+    return name
 
 
 def read(archive: tarfile.TarFile, member: tarfile.TarInfo) -> bytes:

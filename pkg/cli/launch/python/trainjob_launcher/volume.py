@@ -115,7 +115,8 @@ def wait_for_turn(prefix: pathlib.Path, is_done: Callable[[], bool], task: str) 
             if current != seen:
                 seen = current
                 seen_time = time.monotonic()
-        if time.monotonic() - seen_time > TURN_SECONDS:
+        was_skipped = prefix.with_name(f"{prefix.name}-{turn + 1}").exists()
+        if was_skipped or time.monotonic() - seen_time > TURN_SECONDS:
             turn += 1
             seen_time = time.monotonic()
 
