@@ -1,6 +1,7 @@
 package app
 
 import (
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 
 func newBackupCommand() *cobra.Command {
 	options := NewOptions()
+	var compress bool
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up the database",
@@ -26,16 +28,22 @@ func newBackupCommand() *cobra.Command {
 exist. If FILE is -, write the copy to standard output. You can run this command
 while the history server is running. It fails if the database is damaged.
 
+kubectl exec can exit with code 0 after it has lost the end of the output. To detect
+that, add --gzip, and pipe the output to gunzip.
+
 Examples:
   # Back up a local database
   trainjob-history backup backup.db --database trainjob-history.db
 
   # Back up the database of a history server that runs in the cluster
   kubectl exec -n trainjob-system deploy/trainjob-history -- \
-    /trainjob-history backup --database /data/history.db - >history.new && mv history.new history.db`,
+    /trainjob-history backup --database /data/history.db --gzip - | gunzip >history.new && mv history.new history.db`,
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] != "-" && compress {
+				return fmt.Errorf("cannot use --gzip with the file %q: write to standard output with -, or omit --gzip", args[0])
+			}
 			if args[0] != "-" {
 				return store.Backup(cmd.Context(), options.Database, args[0])
 			}
@@ -44,16 +52,32 @@ Examples:
 				return errors.New("standard output is a terminal, which would corrupt the backup: redirect it, and omit -t from kubectl exec")
 			}
 
+			if compress {
+				return streamCompressedBackup(cmd.Context(), options.Database, cmd.OutOrStdout())
+			}
+
 			return store.StreamBackup(cmd.Context(), options.Database, cmd.OutOrStdout())
 		},
 	}
 
 	var sections cliflag.NamedFlagSets
-	options.addDatabaseFlag(sections.FlagSet("storage"))
-	cmd.Flags().AddFlagSet(sections.FlagSet("storage"))
+	fs := sections.FlagSet("backup")
+	options.addDatabaseFlag(fs)
+	fs.BoolVar(&compress, "gzip", false, "If true, compress standard output, so that gunzip detects an incomplete transfer.")
+	cmd.Flags().AddFlagSet(fs)
 	cliflag.SetUsageAndHelpFunc(cmd, sections, 0) // otherwise the command inherits the flag list of its parent
 
 	return cmd
+}
+
+// streamCompressedBackup writes a backup as a gzip stream, which ends with its checksum only if the backup is whole.
+func streamCompressedBackup(ctx context.Context, database string, out io.Writer) error {
+	compressed := gzip.NewWriter(out)
+	if err := store.StreamBackup(ctx, database, compressed); err != nil {
+		return err // Close would write the checksum of an incomplete backup.
+	}
+
+	return compressed.Close()
 }
 
 func newRestoreCommand() *cobra.Command {
