@@ -76,6 +76,7 @@ func (s *Store) moveFrom(ctx context.Context, source *Store) (moved int, err err
 
 	for batch := range slices.Chunk(ids, batchSize) {
 		err := s.withRowWriter(ctx, replaceJobSQL, upsertNewerObjectSQL, func(w *rowWriter) error {
+			w.isRestoring = true
 			for _, id := range batch {
 				if err := w.copyRecord(ctx, source.reader, id); err != nil {
 					return err

@@ -308,3 +308,33 @@ func TestRestoreInventsNoTimeAfterTheBackup(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoreMergesProgressPoints(t *testing.T) {
+	withPoints := func(points ...history.ProgressPoint) history.Change {
+		return newChange("a", 1, func(c *history.Change) { c.ProgressHistory = points })
+	}
+	point := func(second int, metrics map[string]string) history.ProgressPoint {
+		return history.ProgressPoint{Time: builders.Time(second), Percentage: new(int32(100)), Metrics: metrics}
+	}
+	report := point(10, map[string]string{"accuracy": "0.8"})
+	backup, _ := backupOf(t, withPoints(report, point(20, map[string]string{"accuracy": "earlier", "loss": "1"})))
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		// In the status that the new server has read, the result has replaced the value of the report.
+		s := openStore(t, database)
+		change := withPoints(point(10, nil), point(20, map[string]string{"accuracy": "0.75"}))
+		mustWrite(t, s, change)
+
+		for range 2 {
+			_, err := restore(t, database, backup, nil)
+			must(t, err)
+			record, err := s.Record(t.Context(), change.UID)
+			must(t, err)
+
+			want := []history.ProgressPoint{report, point(20, map[string]string{"accuracy": "0.75", "loss": "1"})}
+			if diff := cmp.Diff(want, record.ProgressHistory); diff != "" {
+				t.Errorf("unexpected points (-want +got):\n%s", diff)
+			}
+		}
+	})
+}

@@ -81,6 +81,8 @@ type rowWriter struct {
 	tx         *sql.Tx
 	jobStmt    *sql.Stmt
 	objectStmt *sql.Stmt
+	// isRestoring is true if the objects are from a backup, so that the stored ones are more recent.
+	isRestoring bool
 }
 
 // withRowWriter runs fn in a write transaction. The statements write a row of jobs and of parts.
@@ -207,8 +209,12 @@ func (w *rowWriter) writeObjects(ctx context.Context, uid types.UID, objects []o
 			continue // the snapshot is immutable once the TrainJob starts
 		}
 		if p.kind == kindProgressPoint {
-			if err := w.mergeProgress(ctx, id, &p); err != nil {
+			merged, err := w.mergeProgress(ctx, id, &p)
+			if err != nil {
 				return err
+			}
+			if merged {
+				continue
 			}
 		}
 		if _, err := w.objectStmt.ExecContext(ctx, id, p.kind, p.name, p.version, p.time, p.data); err != nil {
@@ -226,25 +232,37 @@ func (w *rowWriter) writeObjects(ctx context.Context, uid types.UID, objects []o
 	return nil
 }
 
-// mergeProgress merges the stored point with the same name, if there is one, into a row.
-func (w *rowWriter) mergeProgress(ctx context.Context, id int64, p *objectRow) error {
+// mergeProgress merges a row into the stored point with the same name, and reports whether there is one.
+func (w *rowWriter) mergeProgress(ctx context.Context, id int64, p *objectRow) (merged bool, err error) {
+	const condition = " WHERE job = $1 AND kind = $2 AND name = $3"
+
 	var data []byte
-	err := w.tx.QueryRowContext(ctx, "SELECT time, data FROM parts WHERE job = $1 AND kind = $2 AND name = $3", id, p.kind, p.name).
-		Scan(&p.time, &data)
+	err = w.tx.QueryRowContext(ctx, "SELECT data FROM parts"+condition, id, p.kind, p.name).Scan(&data)
 	if errors.Is(err, sql.ErrNoRows) {
-		return nil
+		return false, nil
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 
-	var stored, later history.ProgressPoint
-	if history.Unmarshal(data, &stored) == nil && history.Unmarshal(p.data, &later) == nil {
-		stored.Merge(&later)
-		p.data, err = json.Marshal(stored)
+	var stored, added history.ProgressPoint
+	if history.Unmarshal(data, &stored) != nil || history.Unmarshal(p.data, &added) != nil {
+		return false, nil // The row replaces a damaged point.
 	}
 
-	return err
+	// A result replaces the reported value in the status. A server that starts afterward stores the
+	// report without that value, which only the backup has.
+	if w.isRestoring {
+		added.Merge(&stored)
+	}
+	stored.Merge(&added)
+
+	if data, err = json.Marshal(stored); err != nil {
+		return false, err
+	}
+	_, err = w.tx.ExecContext(ctx, "UPDATE parts SET data = $4"+condition+" AND data <> $4", id, p.kind, p.name, data)
+
+	return true, err
 }
 
 func (w *rowWriter) writeSummary(ctx context.Context, uid types.UID, version int64, s *history.Summary) error {
