@@ -31,7 +31,7 @@ func TestFrozenRecordsAfterAnOutage(t *testing.T) {
 	t.Cleanup(func() { must(t, db.Close()) })
 
 	now := time.Date(2100, time.January, 1, 0, 0, 0, 0, time.UTC)
-	_, err = db.MarkMissing(t.Context(), nil, now)
+	_, err = db.MarkVanished(t.Context(), nil, now)
 	must(t, err)
 	page, err := db.List(t.Context(), history.Query{Now: now})
 	must(t, err)

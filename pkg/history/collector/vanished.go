@@ -18,8 +18,8 @@ import (
 	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
-// markMissing settles the stored pods and TrainJobs that are no longer in the informer caches.
-func (c *Collector) markMissing(ctx context.Context) error {
+// markVanished marks the stored pods and TrainJobs that are no longer in the informer caches.
+func (c *Collector) markVanished(ctx context.Context) error {
 	lastSeen, err := c.store.WatchedUntil(ctx)
 	if err != nil {
 		return err
@@ -44,9 +44,9 @@ func (c *Collector) markMissing(ctx context.Context) error {
 		existing.Insert(job.UID)
 	}
 
-	n, err := c.store.MarkMissing(ctx, existing, c.clock.Now())
+	n, err := c.store.MarkVanished(ctx, existing, c.clock.Now())
 	if err == nil && n > 0 {
-		klog.FromContext(ctx).Info("Marked missing TrainJobs as deleted", "count", n)
+		klog.FromContext(ctx).Info("Marked TrainJobs as vanished", "count", n)
 	}
 	return err
 }

@@ -82,7 +82,7 @@ func (f *fixture) finishStartup(events ...*corev1.Event) {
 	}
 
 	f.mustFlush()
-	if err := f.markMissing(f.Context()); err != nil {
+	if err := f.markVanished(f.Context()); err != nil {
 		f.Fatal(err)
 	}
 

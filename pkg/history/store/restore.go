@@ -57,7 +57,7 @@ func Restore(ctx context.Context, database, tempDir string, backup io.Reader, ad
 
 	// The restarted server would assume that it had seen the backup's active TrainJobs and pods for as
 	// long as it has watched. The marks do not replace what it has recorded of those that still exist.
-	if err := source.markAllVanished(ctx, target); err != nil {
+	if err := markVanished(ctx, source, target); err != nil {
 		return 0, fmt.Errorf("failed to prepare the backup: %w", err)
 	}
 
@@ -149,26 +149,26 @@ func (s *Store) lastNamespaceUID(ctx context.Context, name string) (uid string, 
 	return uid, wrapReadError(err)
 }
 
-// markAllVanished ends the active TrainJobs and pods of a backup, if a server has watched the cluster
+// markVanished ends the active TrainJobs and pods of a backup, if a server has watched the cluster
 // for target since then.
-func (s *Store) markAllVanished(ctx context.Context, target *Store) error {
-	start, backupErr := s.WatchedUntil(ctx)
+func markVanished(ctx context.Context, backup, target *Store) error {
+	start, backupErr := backup.WatchedUntil(ctx)
 	end, err := target.WatchedUntil(ctx)
 	if err := errors.Join(backupErr, err); err != nil || !end.After(start) {
 		return err
 	}
 
 	var changes []history.Change
-	err = s.ForEachPod(ctx, func(job types.UID, pod *corev1.Pod) {
+	err = backup.ForEachPod(ctx, func(job types.UID, pod *corev1.Pod) {
 		if history.MayBeRunning(pod) {
 			vanished := timeline.MarkVanished(pod, timeline.Gap{Start: start, End: end})
 			changes = append(changes, history.Change{UID: job, Pods: []corev1.Pod{*vanished}})
 		}
 	})
-	if err := errors.Join(err, s.Write(ctx, changes)); err != nil {
+	if err := errors.Join(err, backup.Write(ctx, changes)); err != nil {
 		return err
 	}
 
-	_, err = s.MarkMissing(ctx, nil, end)
+	_, err = backup.MarkVanished(ctx, nil, end)
 	return err
 }

@@ -296,7 +296,7 @@ func TestRestoreInventsNoTimeAfterTheBackup(t *testing.T) {
 		must(t, s.RecordWatched(t.Context(), now.Add(-time.Minute), now))
 		_, err := restore(t, database, mustBackUp(t, from), nil)
 		must(t, err)
-		_, err = s.MarkMissing(t.Context(), sets.New[types.UID]("exists-uid"), now)
+		_, err = s.MarkVanished(t.Context(), sets.New[types.UID]("exists-uid"), now)
 		must(t, err)
 
 		for uid, hours := range map[types.UID]int64{"gone-uid": 1, "exists-uid": 25} {

@@ -184,14 +184,14 @@ func TestPruneExistingTrainJob(t *testing.T) {
 	})
 }
 
-func TestMarkMissing(t *testing.T) {
+func TestMarkVanished(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		mustWrite(t, s, newChange("existing", 1), newChange("missing", 1), newChange("deleted", 1, withDeletion(history.DeletionReasonTTLExpired, 60)))
 		// Even if the clock moved backward, the deletion time must not precede the creation time.
-		n, err := s.MarkMissing(t.Context(), sets.New[types.UID]("existing-uid"), builders.Time(-5000))
+		n, err := s.MarkVanished(t.Context(), sets.New[types.UID]("existing-uid"), builders.Time(-5000))
 		if n != 1 || err != nil {
-			t.Fatalf("MarkMissing() = %d, %v; want 1", n, err)
+			t.Fatalf("MarkVanished() = %d, %v; want 1", n, err)
 		}
 		for uid, want := range map[types.UID]history.DeletionReason{
 			"existing-uid": history.DeletionReasonNone, "missing-uid": history.DeletionReasonUnknown, "deleted-uid": history.DeletionReasonTTLExpired,

@@ -17,10 +17,10 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// MarkMissing marks a stored TrainJob as deleted if its UID is not in the existing set and it is not
+// MarkVanished marks a stored TrainJob as vanished if its UID is not in the existing set and it is not
 // already deleted, and settles its outcome from the stored events. It returns the number of
 // TrainJobs marked. A later write of the TrainJob clears the mark.
-func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error) {
+func (s *Store) MarkVanished(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error) {
 	lastSeen, err := s.WatchedUntil(ctx)
 	if err != nil {
 		return 0, err
@@ -31,18 +31,18 @@ func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], n
 		return 0, wrapReadError(err)
 	}
 
-	missing := slices.DeleteFunc(known, func(uid string) bool { return existing.Has(types.UID(uid)) })
-	markDeleted := func(summary *history.Summary) {
+	vanished := slices.DeleteFunc(known, func(uid string) bool { return existing.Has(types.UID(uid)) })
+	mark := func(summary *history.Summary) {
 		if summary.DeletionReason == history.DeletionReasonNone {
 			// The local clock may be skewed.
 			summary.MarkVanished(timeline.Gap{Start: lastSeen, End: trainjob.LatestTime(now, summary.Created, summary.Finished)})
 		}
 	}
 
-	for batch := range slices.Chunk(missing, batchSize) {
+	for batch := range slices.Chunk(vanished, batchSize) {
 		err := s.inTx(ctx, func(tx *sql.Tx) error {
 			for _, uid := range batch {
-				if err := settle(ctx, tx, uid, markDeleted); err != nil {
+				if err := settle(ctx, tx, uid, mark); err != nil {
 					return fmt.Errorf("failed to mark TrainJob %s as deleted: %w", uid, err)
 				}
 			}
@@ -53,7 +53,7 @@ func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], n
 		}
 	}
 
-	return len(missing), nil
+	return len(vanished), nil
 }
 
 // settleMigrated settles the records that a migration has listed. That needs the latest schema, so

@@ -109,7 +109,7 @@ const jobColumns = "version, " + summaryColumns
 const insertJobSQL = "INSERT INTO jobs (" + jobColumns + `)
 VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25, $26)`
 
-// upsertJobSQL updates the row even if the version is unchanged, to clear a deletion recorded by MarkMissing.
+// upsertJobSQL updates the row even if the version is unchanged, to clear a deletion recorded by MarkVanished.
 const upsertJobSQL = insertJobSQL + `
 ON CONFLICT (uid) DO UPDATE SET version = excluded.version, state = excluded.state, reason = excluded.reason, nodes = excluded.nodes,
   restarts = excluded.restarts, progress = excluded.progress, started = excluded.started, finished = excluded.finished,
