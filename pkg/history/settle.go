@@ -25,7 +25,7 @@ func (r *Record) Settle() {
 	if r.EndedUnobserved() {
 		observed := NewSummary(r.TrainJob)
 		observed.AdvanceTo(r.LastUpdateTime)
-		r.Restarts = observed.Restarts
+		r.Restarts = max(r.Restarts, observed.Restarts) // An earlier version also counted the events of restarts.
 		r.QueueSeconds = observed.QueueSeconds
 		r.RunSeconds = observed.RunSeconds
 

@@ -83,8 +83,8 @@ func TestMigrationSettlesOldRecords(t *testing.T) {
 		s = openStore(t, database)
 		got, err := s.Record(t.Context(), job.UID)
 		must(t, err)
-		if got.State != trainer.TrainJobFailed || got.Message != "OOMKilled" || got.RunSeconds != 0 || got.Restarts != 0 || !got.Uncertain {
-			t.Errorf("got %+v, want the outcome from the event, and only the observed times", got.Summary)
+		if got.State != trainer.TrainJobFailed || got.Message != "OOMKilled" || got.RunSeconds != 0 || got.Restarts != 2 || !got.Uncertain {
+			t.Errorf("got %+v, want the outcome from the event, the counted restarts, and only the observed times", got.Summary)
 		}
 		if left, err := scanStrings(s.reader.QueryContext(t.Context(), "SELECT uid FROM unsettled")); len(left) > 0 || err != nil {
 			t.Errorf("got %v (error %v), want no record that is settled again", left, err)
