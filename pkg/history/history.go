@@ -82,9 +82,10 @@ type Summary struct {
 	LastUpdateTime time.Time `json:"-"`
 	// Initializing is true while a Running TrainJob runs its initializers, which counts as queue time.
 	Initializing bool `json:"-"`
-	// Uncertain is true if Restarts, QueueSeconds and RunSeconds can be too low. The summary is stale,
-	// or an external runtime's TrainJob changed its state unobserved, or the TrainJob disappeared before its
-	// final status was observed. State is then the outcome that its final event reports, or timeline.StateUnknown.
+	// Uncertain is true if the status cannot confirm the summary. Restarts, QueueSeconds and RunSeconds can
+	// then be too low, and Nodes, GPUs, Progress and the metrics can be off in either direction. The summary
+	// is stale, or an external runtime's TrainJob changed its state unobserved, or the TrainJob was deleted
+	// during a gap. If it vanished, State is the outcome that its final event reports, or timeline.StateUnknown.
 	Uncertain bool `json:"uncertain,omitempty"`
 	// StaleSince is when the server stopped watching an active TrainJob, if it has not resumed. It is not stored.
 	StaleSince time.Time `json:"staleSince,omitzero"`
@@ -140,6 +141,9 @@ type Record struct {
 	// Gaps holds the times at which no server was watching the active TrainJob, oldest first. It omits
 	// the gap that StaleSince begins.
 	Gaps []timeline.Gap `json:"gaps,omitempty"`
+	// Incomplete is true if the record has a gap, so that anything which the status does not provide can
+	// be wrong. It is not stored: AdvanceTo computes it.
+	Incomplete bool `json:"incomplete,omitempty"`
 	// LastSeen is until when a TrainJob was observed, if its end was not. AdvanceTo sets it for
 	// clients, which do not receive LastUpdateTime.
 	LastSeen time.Time `json:"lastSeen,omitzero"`

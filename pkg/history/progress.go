@@ -62,6 +62,8 @@ type MetricValue struct {
 	// Value is the text that was reported, such as "0.25" or "nan".
 	Value string
 	Time  time.Time
+	// Mark is the result of Record.MetricMark.
+	Mark string
 	// DivergedTime is the time since which every value has been NaN or infinite. It is zero if Value is neither.
 	DivergedTime time.Time
 }
@@ -82,12 +84,15 @@ func (r *Record) LastMetrics() map[string]MetricValue {
 			add(name, text, point.Time)
 		}
 	}
-	if r.TrainJob != nil {
-		for _, metric := range results.Metrics(r.TrainJob.Status.TrainerStatus) {
-			if results.IsResult(metric) { // It has no point until the TrainJob has finished.
-				add(metric.Name, metric.Value, metric.ReportTime.Time)
-			}
+
+	for _, metric := range r.Metrics() {
+		if last[metric.Name].Value != metric.Value { // A result has no point until the TrainJob has finished.
+			add(metric.Name, metric.Value, metric.ReportTime.Time)
 		}
+
+		value := last[metric.Name]
+		value.Mark = r.MetricMark(metric.Name)
+		last[metric.Name] = value
 	}
 
 	return last

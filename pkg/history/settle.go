@@ -2,7 +2,6 @@ package history
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/trainjob/controller/pkg/history/timeline"
@@ -50,19 +49,15 @@ func (r *Record) Settle() {
 	}
 }
 
-// AdvanceTo updates the queue time, the run time and the GPU-hours to their values at the given time.
+// AdvanceTo updates the queue time, the run time and the GPU-hours to their values at the given time,
+// and decides which values are marked.
 func (r *Record) AdvanceTo(now time.Time) {
 	r.Summary.AdvanceTo(now)
 	if r.EndedUnobserved() {
 		r.LastSeen = r.EndTime(now)
 	}
 
-	// Pods can come and go during any gap, as when an elastic TrainJob scales up and down again.
 	t := r.Timeline(now)
-	droppedPods := len(r.Pods) >= MaxObjects || slices.Contains(r.Pruned, "pods")
-	lacksPods := droppedPods || slices.ContainsFunc(t.Attempts, func(a timeline.Attempt) bool { return len(a.Rows) == 0 })
-	isIncomplete := r.Uncertain || len(r.Gaps) > 0 || lacksPods || t.IsIncomplete()
-	mayHaveGPUs := r.TrainJob.Status.Resources.GPUsPerNode > 0 || r.Runtime == "" // Only a placeholder has no runtime.
 	r.GPUHours = t.GPUHours
-	r.GPUHoursUncertain = mayHaveGPUs && isIncomplete
+	r.setMarks(t)
 }

@@ -42,3 +42,11 @@ func FormatDuration(d time.Duration) string {
 
 	return fmt.Sprintf("%d%c", values[0], units[0])
 }
+
+// Format formats a time that was spent in the phase. mark precedes it, unless it is the unobserved time itself.
+func (p Phase) Format(d time.Duration, mark string) string {
+	if p == PhaseUnobserved {
+		mark = ""
+	}
+	return mark + FormatDuration(d)
+}

@@ -51,7 +51,7 @@ func jobRow(o *inspect.Objects, recorded []Transition, gaps []Gap, end time.Time
 		} else if phase != "" {
 			row.add(phase, from.Time, observedUntil)
 		}
-		row.addUnobserved(observedUntil, to.Time, &job.Status)
+		row.add(PhaseUnobserved, observedUntil, to.Time)
 	}
 
 	return row
@@ -156,29 +156,4 @@ func (r *Row) addPending(start, end time.Time, next trainer.TrainJobState, pods 
 	lastScheduled = trainjob.LatestTime(start, minTime(lastScheduled, end))
 	r.add(PhaseScheduling, start, lastScheduled)
 	r.add(PhaseStarting, lastScheduled, end)
-}
-
-// addUnobserved adds a time that was not observed, except for the parts that status.attempts describes.
-func (r *Row) addUnobserved(start, end time.Time, status *trainer.TrainJobStatus) {
-	addUntil := func(phase Phase, until time.Time) {
-		until = trainjob.LatestTime(start, minTime(until, end))
-		r.add(phase, start, until)
-		start = until
-	}
-
-	for _, attempt := range status.Attempts {
-		if attempt.ReadyTime == nil {
-			continue // Either the pods never became ready, or a step after training failed.
-		}
-
-		starting := PhaseStarting
-		if attempt.Attempt > 1 && !attempt.StartTime.Equal(status.ResumeTime) {
-			starting = PhaseRestarting
-		}
-		addUntil(PhaseUnobserved, attempt.StartTime.Time)
-		addUntil(starting, attempt.ReadyTime.Time)
-		addUntil(PhaseRunning, attempt.EndTime.Time)
-	}
-
-	addUntil(PhaseUnobserved, end)
 }

@@ -43,8 +43,11 @@ type line struct {
 	Last string
 	Min  string
 	Max  string
-	// Path is the SVG path data of the curve. It has gaps where training was restarted or suspended,
-	// and where the value is not finite.
+	// LastMark precedes Last, and ObservedMark precedes Min, Max and FirstNonFinite.
+	LastMark     string
+	ObservedMark string
+	// Path is the SVG path data of the curve. It breaks where training was restarted or suspended, where
+	// the server was not watching, and where the value is not finite.
 	Path  string
 	LastX float64
 	LastY float64
@@ -79,11 +82,11 @@ func buildCharts(runs ...plottedRun) chartSet {
 			set.Omitted = append(set.Omitted, name)
 			continue
 		}
-		all = append(all, newChart(name, runs, func(run plottedRun) []sample { return run.series[name] }))
+		all = append(all, newChart(name, runs, func(run plottedRun) ([]sample, string) { return run.series[name], run.last[name].Mark }))
 	}
 
 	if slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.progress) > 0 }) {
-		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) []sample { return run.progress }))
+		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) ([]sample, string) { return run.progress, run.record.Mark() }))
 	}
 
 	set.Shown = all[:min(len(all), shownCharts)]
@@ -91,13 +94,14 @@ func buildCharts(runs ...plottedRun) chartSet {
 	return set
 }
 
-// newChart plots the samples of each run on common axes.
-func newChart(name string, runs []plottedRun, getSamples func(plottedRun) []sample) chart {
+// newChart plots the samples of each run on common axes. getSamples also returns the mark of the last one.
+func newChart(name string, runs []plottedRun, getSamples func(plottedRun) ([]sample, string)) chart {
 	var all []sample
 	var limit float64
 	for _, run := range runs {
-		all = append(all, getSamples(run)...)
-		limit = max(limit, outlierFactor*typicalSize(name, getSamples(run)))
+		samples, _ := getSamples(run)
+		all = append(all, samples...)
+		limit = max(limit, outlierFactor*typicalSize(name, samples))
 	}
 
 	// A diverging run would otherwise flatten everything before it, and the run that it is compared with.
@@ -120,7 +124,10 @@ func newChart(name string, runs []plottedRun, getSamples func(plottedRun) []samp
 	}
 
 	for _, run := range runs {
-		c.Lines = append(c.Lines, newLine(run, getSamples(run), y))
+		samples, mark := getSamples(run)
+		l := newLine(run, samples, y)
+		l.LastMark = mark
+		c.Lines = append(c.Lines, l)
 	}
 
 	// With two runs, a mark would not show whose failure it is.
@@ -176,7 +183,7 @@ func valueRange(samples []sample) (low, high float64, found bool) {
 
 // newLine draws samples, which must be sorted by time. y maps a value to its position.
 func newLine(run plottedRun, samples []sample, y func(value float64) float64) line {
-	l := line{Run: run.letter}
+	l := line{Run: run.letter, ObservedMark: run.record.ObservedMark()}
 	if len(samples) == 0 {
 		return l
 	}
@@ -191,8 +198,19 @@ func newLine(run plottedRun, samples []sample, y func(value float64) float64) li
 
 	var path strings.Builder
 	spans := run.timeline.TrainJob.Spans
+	gaps := run.record.Gaps
 	interrupted := true
+	var previous time.Time
 	for _, s := range samples {
+		// After a gap, the status provides one report from within it, so a gap can break the curve twice.
+		for len(gaps) > 0 && !gaps[0].End.After(previous) {
+			gaps = gaps[1:]
+		}
+		if len(gaps) > 0 && gaps[0].Start.Before(s.at) {
+			interrupted = true
+		}
+		previous = s.at
+
 		for ; len(spans) > 0 && spans[0].Start.Time.Before(s.at); spans = spans[1:] {
 			training := spans[0].Phase == timeline.PhaseRunning || spans[0].Phase == timeline.PhaseStalled
 			interrupted = interrupted || !training

@@ -47,7 +47,8 @@ func TestChartAxes(t *testing.T) {
 	t.Run("line has a gap while suspended", func(t *testing.T) {
 		tl.TrainJob.Spans = []timeline.Span{{Phase: timeline.PhaseSuspended, Start: metav1.NewTime(builders.Time(120))}}
 		samples := []sample{{builders.Time(0), 1}, {builders.Time(100), 0.5}, {builders.Time(200), 0}}
-		c := newChart("loss", []plottedRun{{timeline: tl}}, func(plottedRun) []sample { return samples }).Lines[0]
+		run := newPlottedRun("A", &history.Record{}, tl)
+		c := newChart("loss", []plottedRun{run}, func(plottedRun) ([]sample, string) { return samples, "" }).Lines[0]
 		if want := "M0 0L0 0L50 50M100 100L100 100"; c.Path != want {
 			t.Errorf("got path %q, want %q", c.Path, want)
 		}

@@ -34,6 +34,8 @@ type diffView struct {
 	// Metrics compares the last value of each metric.
 	Metrics   []fieldDiff
 	Documents []documentDiff
+	// MarksMetrics is true if a chart or a last value can have a mark.
+	MarksMetrics bool
 }
 
 type comparedRun struct {
@@ -93,6 +95,7 @@ func newDiffView(records [2]*history.Record, now time.Time) *diffView {
 	v := &diffView{Fields: compareFields(records), Charts: buildCharts(runs[:]...)}
 	for i, record := range records {
 		v.Runs[i] = comparedRun{Summary: record.Summary, Letter: runLetters[i], Divergence: findDivergence(runs[i])}
+		v.MarksMetrics = v.MarksMetrics || record.ObservedMark() != ""
 	}
 
 	for _, name := range metricNames(runs[:]...) {
@@ -100,7 +103,7 @@ func newDiffView(records [2]*history.Record, now time.Time) *diffView {
 			return runs[i].last[name].Value == "" && slices.Contains(records[i].Pruned, "metrics")
 		}
 		if !isPruned(0) && !isPruned(1) {
-			v.Metrics = append(v.Metrics, fieldDiff{Name: name, Values: [2]string{runs[0].last[name].Value, runs[1].last[name].Value}})
+			v.Metrics = append(v.Metrics, fieldDiff{Name: name, Values: [2]string{describeLast(runs[0], name), describeLast(runs[1], name)}})
 		}
 	}
 
@@ -111,6 +114,15 @@ func newDiffView(records [2]*history.Record, now time.Time) *diffView {
 	}
 
 	return v
+}
+
+// describeLast returns the last value of a metric, or "" if the run has not reported it.
+func describeLast(run plottedRun, name string) string {
+	last, found := run.last[name]
+	if !found && run.record.Mark() != "" {
+		return "not observed"
+	}
+	return last.Mark + last.Value
 }
 
 // alignRuns puts the runs on one time axis, which starts at each run's first report. Otherwise, a
@@ -152,8 +164,8 @@ func compareFields(records [2]*history.Record) []fieldDiff {
 		add("Last failure", failureA, failureB)
 	}
 	add("Runtime", a.Runtime, b.Runtime)
-	add("Training pods", a.Nodes, b.Nodes)
-	add("GPUs", a.GPUs, b.GPUs)
+	add("Training pods", a.Mark()+fmt.Sprint(a.Nodes), b.Mark()+fmt.Sprint(b.Nodes))
+	add("GPUs", a.Mark()+fmt.Sprint(a.GPUs), b.Mark()+fmt.Sprint(b.GPUs))
 	add("Restarts", a.Mark()+fmt.Sprint(a.Restarts), b.Mark()+fmt.Sprint(b.Restarts))
 	add("Queue time", a.Mark()+formatSeconds(a.QueueSeconds), b.Mark()+formatSeconds(b.QueueSeconds))
 	add("Run time", a.Mark()+formatSeconds(a.RunSeconds), b.Mark()+formatSeconds(b.RunSeconds))

@@ -124,3 +124,73 @@ func TestStalePages(t *testing.T) {
 	}
 	expectTexts(t, s.get(t, "/jobs/a-uid", http.StatusOK), "was not watching from "+string(formatTimestamp(builders.Time(40))))
 }
+
+// runningWithLoss returns a TrainJob with 2 pods and 64 GPUs, whose status has the last of the losses.
+// It has reported one every ten seconds from second 20, except where the loss is "".
+func runningWithLoss(name string, losses ...string) history.Change {
+	job := builders.TrainJob(name, builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10)))
+	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: metav1.NewTime(builders.Time(10))}
+	job.Status.Resources = trainer.ResourcesStatus{NumNodes: new(int32(2)), GPUsPerNode: 32}
+
+	var points []history.ProgressPoint
+	for i, loss := range losses {
+		if loss == "" {
+			continue
+		}
+		at := builders.Time(20 + 10*i)
+		points = append(points, history.ProgressPoint{Time: at, Metrics: map[string]string{"loss": loss}})
+		job.Status.TrainerStatus = &trainer.TrainerStatus{LastUpdatedTime: metav1.NewTime(at), Metrics: []trainer.Metric{{Name: "loss", Value: loss}}}
+	}
+
+	return history.Change{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), ProgressHistory: points}
+}
+
+func TestVanishedTrainJobMarksEveryValue(t *testing.T) {
+	vanished := runningWithLoss("a", "2.5", "1.9")
+	vanished.Events = []corev1.Event{*builders.Event(trainer.TrainJobKind, vanished.TrainJob, trainjob.EventCompleted, "Done", builders.Time(50))}
+	vanished.Summary.MarkVanished(timeline.Gap{Start: builders.Time(35), End: builders.Time(100)})
+	other := runningWithLoss("b", "1", "0.5")
+	other.ProgressHistory[1].Metrics["accuracy"] = "0.9"
+	s := newTestServer(t, vanished, other)
+
+	expectTexts(t, s.get(t, "/", http.StatusOK), `>~64<small class="wide">~2 pods`, `>64<small class="wide">2 pods`)
+	for path, wants := range map[string][]string{
+		"/jobs/a-uid":               {"<dd>~2</dd>", "<dd>~64</dd>", "Running for ~25s"},
+		"/diff?job=a-uid&job=b-uid": {"<td>~2</td><td>2</td>", "<td>~64</td><td>64</td>", "<td>~1.9</td><td>0.5</td>", "<td>not observed</td><td>0.9</td>"},
+	} {
+		page := s.get(t, path, http.StatusOK)
+		expectTexts(t, page, wants...)
+		_, metrics, _ := strings.Cut(page, `id="metrics"`)
+		expectTexts(t, metrics, "<b>~1.9</b>", "min ~1.9, max ~2.5", "too low or too high")
+	}
+}
+
+func TestGapBreaksTheCurve(t *testing.T) {
+	s := newTestServer(t, runningWithLoss("a", "4", "3", "", "", "2", "1", "0.5"))
+	for _, period := range [][2]int{{0, 35}, {65, 1000}} {
+		if err := s.store.RecordWatched(t.Context(), builders.Time(period[0]), builders.Time(period[1])); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	// The status confirms the last value, the size and the run time.
+	page := s.get(t, "/jobs/a-uid", http.StatusOK)
+	expectTexts(t, page, "<b>0.5</b>", "min ~0.5, max ~4", "<dd>64</dd>", "<dd>16m 30s</dd>")
+	if curves := findAll(page, `<path d="(.*?)"`); len(curves) != 1 || strings.Count(curves[0], "M") != 3 {
+		t.Errorf("got the curves %q, want one with a part before, within and after the gap", curves)
+	}
+
+	record := s.get(t, "/api/v1/jobs/a-uid", http.StatusOK)
+	if !strings.Contains(record, `"incomplete":true`) || strings.Contains(record, `"uncertain"`) {
+		t.Errorf("got %s, want an incomplete record with a certain summary", record)
+	}
+}
+
+func TestTrainJobEndsWhileTheServerIsStale(t *testing.T) {
+	s := newTestServer(t, withReports(t, "a", 10, "loss=2", "loss=1"))
+	if err := s.store.RecordWatched(t.Context(), builders.Epoch, builders.Time(40)); err != nil {
+		t.Fatal(err)
+	}
+
+	expectTexts(t, s.get(t, "/jobs/a-uid", http.StatusOK), "min ~1, max ~2", "was not watching from")
+}

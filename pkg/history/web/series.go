@@ -54,6 +54,8 @@ type plottedRun struct {
 	last     map[string]history.MetricValue
 	series   map[string][]sample
 	progress []sample
+	// record provides the marks and the gaps.
+	record *history.Record
 	// timeline maps times to the x-axis. The timelines of the runs in a chart have the same duration.
 	timeline *timeline.Timeline
 }
@@ -64,6 +66,7 @@ func newPlottedRun(letter string, record *history.Record, tl *timeline.Timeline)
 		last:     record.LastMetrics(),
 		series:   collectSeries(record.ProgressHistory),
 		progress: progressSeries(record.ProgressHistory),
+		record:   record,
 		timeline: tl,
 	}
 }
@@ -95,6 +98,8 @@ type divergence struct {
 	history.MetricValue
 	// LastFinite is the value before DivergedTime, or "" if there is none.
 	LastFinite string
+	// ObservedMark precedes DivergedTime and LastFinite.
+	ObservedMark string
 }
 
 // findDivergence returns the first loss that has diverged, or nil. It ignores other metrics, because
@@ -105,7 +110,7 @@ func findDivergence(run plottedRun) *divergence {
 			continue
 		}
 
-		d := &divergence{Name: name, MetricValue: run.last[name]}
+		d := &divergence{Name: name, MetricValue: run.last[name], ObservedMark: run.record.ObservedMark()}
 		for _, s := range run.series[name] {
 			if s.isFinite() {
 				d.LastFinite = formatValue(s.value)

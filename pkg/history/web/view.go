@@ -42,6 +42,7 @@ var templateFuncs = template.FuncMap{
 		}
 		return "Not deleted"
 	},
+	"markExplanation": func() string { return history.MarkExplanation },
 	"join":            strings.Join,
 	"timestamp":       formatTimestamp,
 	"duration":        timeline.FormatDuration,

@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,6 +31,8 @@ const (
 	maxConcurrentReads = 4
 	// manyRecords is the number of records from which reading them takes noticeable time.
 	manyRecords = 200
+	// maxNamedRuns is the number of TrainJobs that a warning names.
+	maxNamedRuns = 3
 )
 
 // listedJob is an item of the structured output.
@@ -36,6 +40,8 @@ type listedJob struct {
 	history.Summary
 	// Metrics holds the last value of each metric. It is read only for --selector and --sort-by.
 	Metrics map[string]string `json:"metrics,omitempty"`
+	// UncertainMetrics names the metrics whose values can be too low or too high.
+	UncertainMetrics []string `json:"uncertainMetrics,omitempty"`
 	// values holds the same metrics with their origins.
 	values []trainer.Metric
 	// metricsWarning describes what the result lacks.
@@ -80,6 +86,8 @@ func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
 		return sortErr
 	}
 
+	o.warnAboutMarks(runs)
+
 	total := len(runs)
 	runs = runs[:min(total, o.limit)]
 
@@ -99,6 +107,28 @@ func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
 	}
 
 	return cmp.Or(err, sortErr)
+}
+
+// warnAboutMarks names the runs that the order can have misplaced, including those that --limit hides.
+func (o *historyOptions) warnAboutMarks(runs []describe.Run[listedJob]) {
+	if o.order.Metric == "" {
+		return
+	}
+
+	var names []string
+	for _, run := range runs {
+		// An uncertain run without the metric can have reported it during the gap.
+		if run.Item.Uncertain || slices.Contains(run.Item.UncertainMetrics, o.order.Metric) {
+			names = append(names, run.Name)
+		}
+	}
+	if len(names) > maxNamedRuns {
+		names = append(names[:maxNamedRuns], fmt.Sprintf("and %d more", len(names)-maxNamedRuns))
+	}
+	if len(names) > 0 {
+		o.Stderr.Printf("Warning: the order can be wrong, because the history server may have missed the last %q of %s. "+
+			"That value can be lower or higher\n", o.order.Metric, strings.Join(names, ", "))
+	}
 }
 
 func (o *historyOptions) showsMetrics() bool { return o.selector.IsSet() || o.order.Metric != "" }
@@ -157,6 +187,11 @@ func (o *historyOptions) readMetrics(ctx context.Context, c *historyClient, jobs
 
 		job.values = record.Metrics()
 		job.metricsWarning = describe.FindMetricsWarning(record.Events)
+		for _, metric := range job.values {
+			if record.MetricMark(metric.Name) != "" {
+				job.UncertainMetrics = append(job.UncertainMetrics, metric.Name)
+			}
+		}
 	})
 
 	return context.Cause(ctx)
@@ -171,7 +206,7 @@ func (o *historyOptions) newRun(job *listedJob, now time.Time) describe.Run[list
 
 	row := describe.Row{
 		Leading: []string{
-			job.Name, string(job.State), job.Reason, job.Runtime, fmt.Sprint(job.Nodes), job.Mark() + fmt.Sprint(job.Restarts),
+			job.Name, string(job.State), job.Reason, job.Runtime, job.Mark() + fmt.Sprint(job.Nodes), job.Mark() + fmt.Sprint(job.Restarts),
 			output.FormatAge(metav1.NewTime(job.Created), now), job.Mark() + formatSeconds(job.RunSeconds),
 		},
 		Trailing: []string{deleted, job.Submitter, textutil.Truncate(output.CollapseWhitespace(job.Command), maxListedCommand), job.Message},
@@ -182,7 +217,10 @@ func (o *historyOptions) newRun(job *listedJob, now time.Time) describe.Run[list
 
 	run := describe.Run[listedJob]{Item: *job, Name: job.Name, State: job.State, Row: row, MetricsWarning: job.metricsWarning}
 	run.SetMetrics(job.values, job.Restarts)
-	run.Item.Metrics = run.Metrics
+	run.Item.Metrics = maps.Clone(run.Metrics)
+	for _, name := range job.UncertainMetrics {
+		delete(run.Caveats, name) // It describes the last observed report, which may not be the last one.
+	}
 
 	return run
 }
@@ -206,9 +244,17 @@ func (o *historyOptions) printRuns(out io.Writer, runs []describe.Run[listedJob]
 		notes = o.ErrOut
 	}
 
+	hasMarks := false
+	for _, run := range runs {
+		hasMarks = hasMarks || run.Item.Uncertain || len(run.Item.UncertainMetrics) > 0
+		for _, name := range run.Item.UncertainMetrics {
+			run.Metrics[name] = history.UncertainMark + run.Metrics[name]
+		}
+	}
+
 	err := describe.PrintRuns(out, notes, header, runs, o.order)
-	if slices.ContainsFunc(runs, func(run describe.Run[listedJob]) bool { return run.Item.Uncertain }) {
-		o.Stderr.Printf("%s\n", markExplanation)
+	if hasMarks {
+		o.Stderr.Printf("%s\n", history.MarkExplanation)
 	}
 
 	return err

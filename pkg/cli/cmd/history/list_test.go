@@ -15,6 +15,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/history/store"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/history/web"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/util/builders"
@@ -130,5 +131,32 @@ func TestHistoryRanksLikeStatus(t *testing.T) {
 	_, out := runHistory(t, server, "--sort-by=loss", "-o", "name")
 	if !strings.Contains(out, "run-0 at 89%") || !strings.HasSuffix(out, "/run-1\n") {
 		t.Errorf("got output without a warning, or the failed run first:\n%s", out)
+	}
+}
+
+func TestHistoryMarksWhatItMissed(t *testing.T) {
+	vanished := newRecord(0, "lr", "1.9")
+	builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(1))(vanished.TrainJob)
+	vanished.TrainJob.Status.Conditions = nil
+	vanished.TrainJob.Status.CompletionTime = nil
+	vanished.TrainJob.Status.Resources.NumNodes = new(int32(2))
+	vanished.Summary = history.NewSummary(vanished.TrainJob)
+	vanished.Summary.MarkVanished(timeline.Gap{Start: builders.Time(10), End: builders.Time(100)})
+	event := builders.Event(trainer.TrainJobKind, vanished.TrainJob, trainjob.EventCompleted, "Done", builders.Time(50))
+	vanished.Events = []corev1.Event{*event}
+	server := startServer(t, []history.Change{vanished, newRecord(1, "lr", "0.5")})
+
+	const warning = `may have missed the last "loss" of run-0. That value can be lower or higher`
+	for args, wants := range map[string][]string{
+		"--sort-by=loss":                   {" 0.5 ", " ~2 ~0 ", " ~1.9 ", warning, history.MarkExplanation},
+		"--sort-by=loss --limit=1 -o name": {warning},
+		"--sort-by=loss -o json":           {`"loss": "1.9"`, `"uncertainMetrics": [ "loss"`},
+	} {
+		code, out := runHistory(t, server, strings.Fields(args)...)
+		for _, want := range wants {
+			if code != 0 || !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+				t.Errorf("%s: got exit code %d and output that lacks %q:\n%s", args, code, want, out)
+			}
+		}
 	}
 }
