@@ -12,8 +12,12 @@ import (
 
 // EndedUnobserved reports whether the TrainJob disappeared before its final status was observed.
 func (r *Record) EndedUnobserved() bool {
-	deletionWasObserved := r.DeletionReason == DeletionReasonRequested
-	return r.Uncertain && r.DeletionReason != DeletionReasonNone && !deletionWasObserved && !trainjob.IsFinished(r.TrainJob)
+	return r.lacksEndTime() && r.DeletionReason != DeletionReasonRequested
+}
+
+// lacksEndTime reports whether an unfinished TrainJob is gone, and it is uncertain until when it was active.
+func (r *Record) lacksEndTime() bool {
+	return r.Uncertain && r.DeletionReason != DeletionReasonNone && !trainjob.IsFinished(r.TrainJob)
 }
 
 // Settle updates the summary from the events and transitions. It is idempotent.
@@ -53,7 +57,7 @@ func (r *Record) Settle() {
 // and decides which values are marked.
 func (r *Record) AdvanceTo(now time.Time) {
 	r.Summary.AdvanceTo(now)
-	if r.EndedUnobserved() {
+	if r.lacksEndTime() {
 		r.LastSeen = r.EndTime(now)
 	}
 

@@ -303,3 +303,51 @@ func TestGapMarksGPUHoursOfUnchangedTrainJob(t *testing.T) {
 		t.Errorf("got %+v (GPU-hours uncertain: %t), want marked GPU-hours and the exact run time", r.Summary, r.GPUHoursUncertain)
 	}
 }
+
+func TestDeletionAfterTheWatchContinues(t *testing.T) {
+	for name, tc := range map[string]struct {
+		// The watch breaks at second 60. The deletion arrives at second deleted.
+		reopened, deleted int
+		isListed          bool
+		wantRun           int64
+		wantMark          string
+	}{
+		"during the gap":     {reopened: 103, deleted: 103, wantRun: 50, wantMark: "~"},
+		"long after the gap": {reopened: 103, deleted: 200, wantRun: 190},
+		"after a list":       {reopened: 103, deleted: 104, isListed: true, wantRun: 94},
+		"after a renewal":    {reopened: 61, deleted: 61, wantRun: 51},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			job, _ := startRunningJob(f)
+			f.openWatches(builders.Time(10))
+			f.closeWatches(builders.Time(60))
+			if f.clock.SetTime(builders.Time(tc.reopened)); tc.isListed {
+				f.watches.onList(trainJobsResource)
+			}
+			f.openWatches(builders.Time(tc.reopened))
+			f.observe(job, watch.Deleted, builders.Time(tc.deleted))
+
+			r := f.flushAndGetRecord(job.UID)
+			r.AdvanceTo(builders.Time(1000))
+			_, drawn := r.Timeline(builders.Time(1000)).TrainJob.Durations()
+			if r.State != timeline.StateDeleted || r.RunSeconds != tc.wantRun || int64(drawn.Seconds()) != tc.wantRun || r.Mark() != tc.wantMark {
+				t.Errorf("got %+v and %v in the timeline, want Deleted after %s%d seconds", r.Summary, drawn, tc.wantMark, tc.wantRun)
+			}
+		})
+	}
+}
+
+func (f *fixture) openWatches(now time.Time) {
+	f.clock.SetTime(now)
+	for _, resource := range watchedResources {
+		f.watches.onOpen(resource)
+	}
+}
+
+func (f *fixture) closeWatches(now time.Time) {
+	f.clock.SetTime(now)
+	for _, resource := range watchedResources {
+		f.watches.onClose(resource)
+	}
+}

@@ -20,10 +20,14 @@ const (
 	// maxRenewal is the longest time between two watches that is not a gap. The API server ends a healthy
 	// watch every few minutes, and the next one continues from the same resourceVersion.
 	maxRenewal = 5 * time.Second
+	// maxReplay is how long a watch that continues after a gap can take to deliver the changes of that gap.
+	maxReplay = 10 * time.Second
+
+	trainJobsResource = "trainjobs"
 )
 
 // watchedResources are the resources from which timelines are drawn.
-var watchedResources = []string{"trainjobs", "jobsets", "pods"}
+var watchedResources = []string{trainJobsResource, "jobsets", "pods"}
 
 // Watches tracks whether the informers receive changes. It does so in the transport, because an
 // informer reports neither the end of a watch nor its recovery. It is safe for concurrent use.
@@ -37,6 +41,10 @@ type Watches struct {
 	closed time.Time
 	// gap is the last gap. Its End advances until all watches are open again.
 	gap timeline.Gap
+	// listed is when the TrainJobs were last listed.
+	listed time.Time
+	// replayed is the last gap after which the watch of TrainJobs continued without a list.
+	replayed timeline.Gap
 }
 
 // NewWatches returns a Watches without open watches.
@@ -67,11 +75,30 @@ func (w *Watches) lastGap(found time.Time) timeline.Gap {
 	return timeline.Gap{Start: w.gap.Start, End: found}
 }
 
+// replayedGap returns the gap from which a change of a TrainJob that arrives now can be, if there is one.
+func (w *Watches) replayedGap() (_ timeline.Gap, found bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	now := w.clock.Now()
+	return timeline.Gap{Start: w.replayed.Start, End: now}, now.Sub(w.replayed.End) <= maxReplay
+}
+
 // recordLoss records that changes until now have been missed.
 func (w *Watches) recordLoss() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.gap = timeline.Gap{Start: w.closed, End: w.clock.Now()}
+}
+
+func (w *Watches) onList(resource string) {
+	w.recordLoss()
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if resource == trainJobsResource {
+		w.listed = w.clock.Now()
+	}
 }
 
 func (w *Watches) onOpen(resource string) {
@@ -80,8 +107,13 @@ func (w *Watches) onOpen(resource string) {
 
 	now := w.clock.Now()
 	w.opened[resource] = now
-	if now.Sub(w.closed) > maxRenewal {
-		w.gap = timeline.Gap{Start: w.closed, End: now}
+	if now.Sub(w.closed) <= maxRenewal {
+		return
+	}
+
+	w.gap = timeline.Gap{Start: w.closed, End: now}
+	if resource == trainJobsResource && !w.closed.IsZero() && now.Sub(w.listed) > maxRenewal {
+		w.replayed = w.gap
 	}
 }
 
@@ -122,7 +154,7 @@ func (t *watchTransport) RoundTrip(request *http.Request) (*http.Response, error
 	query := request.URL.Query()
 	isWatch := query.Get("watch") == "true"
 	if !isWatch || query.Get("sendInitialEvents") == "true" {
-		t.watches.recordLoss()
+		t.watches.onList(resource)
 	}
 	if isWatch {
 		t.watches.onOpen(resource)
