@@ -75,8 +75,8 @@ type Summary struct {
 	Finished time.Time `json:"finished,omitzero"`
 
 	// QueueSeconds and RunSeconds are the queue time and run time as of LastUpdateTime. See
-	// timeline.Durations and AdvanceTo. LastUpdateTime is zero during a restart, when neither
-	// increases.
+	// timeline.Durations and AdvanceTo. LastUpdateTime is zero during a restart or a foreground
+	// deletion, when neither increases.
 	QueueSeconds   int64     `json:"queueSeconds"`
 	RunSeconds     int64     `json:"runSeconds"`
 	LastUpdateTime time.Time `json:"-"`
