@@ -64,8 +64,20 @@ type MetricValue struct {
 	Time  time.Time
 	// Mark is the result of Record.MetricMark.
 	Mark string
+	// Caveat is the result of results.Caveat. A marked value has none, because a later report can be missing.
+	Caveat string
+	// IsResult is true if the value is from the result of training, and not from a progress report.
+	IsResult bool
 	// DivergedTime is the time since which every value has been NaN or infinite. It is zero if Value is neither.
 	DivergedTime time.Time
+}
+
+// String returns the value with its mark or caveat, as in "~0.25" or "0.25 (in attempt 1)".
+func (v MetricValue) String() string {
+	if v.Caveat != "" {
+		return v.Value + " (" + v.Caveat + ")"
+	}
+	return v.Mark + v.Value
 }
 
 // LastMetrics returns the last value of each metric by name, even if later reports omit the metric.
@@ -92,6 +104,10 @@ func (r *Record) LastMetrics() map[string]MetricValue {
 
 		value := last[metric.Name]
 		value.Mark = r.MetricMark(metric.Name)
+		value.IsResult = results.IsResult(metric)
+		if value.Mark == "" {
+			value.Caveat = results.Caveat(metric, r.State, r.Restarts)
+		}
 		last[metric.Name] = value
 	}
 

@@ -49,19 +49,8 @@ func (r *Run[T]) SetMetrics(metrics []trainer.Metric, restarts int32) {
 	r.Caveats = map[string]string{}
 	for _, metric := range metrics {
 		r.Metrics[metric.Name] = metric.Value
-		if r.State != trainer.TrainJobComplete || results.IsResult(metric) {
-			continue
-		}
-
-		var parts []string
-		if percentage := metric.ProgressPercentage; percentage != nil && *percentage < 100 {
-			parts = append(parts, fmt.Sprintf("at %d%%", *percentage))
-		}
-		if metric.Attempt > 0 && metric.Attempt <= restarts {
-			parts = append(parts, fmt.Sprintf("in attempt %d", metric.Attempt))
-		}
-		if len(parts) > 0 {
-			r.Caveats[metric.Name] = strings.Join(parts, " ")
+		if caveat := results.Caveat(metric, r.State, restarts); caveat != "" {
+			r.Caveats[metric.Name] = caveat
 		}
 	}
 }

@@ -117,7 +117,10 @@ func TestResultOfDeletedTrainJob(t *testing.T) {
 	f.observe(job, watch.Deleted, builders.Time(11))
 
 	record := f.flushAndGetRecord(job.UID)
-	want := map[string]history.MetricValue{"loss": {Value: "0.1", Time: builders.Time(11)}, "best_epoch": {Value: "7", Time: builders.Time(11)}}
+	want := map[string]history.MetricValue{
+		"loss":       {Value: "0.1", Time: builders.Time(11), IsResult: true},
+		"best_epoch": {Value: "7", Time: builders.Time(11), IsResult: true},
+	}
 	if diff := cmp.Diff(want, record.LastMetrics()); diff != "" {
 		t.Errorf("unexpected charted metrics (-want +got):\n%s", diff)
 	}

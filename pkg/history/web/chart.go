@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
@@ -46,6 +47,8 @@ type line struct {
 	// LastMark precedes Last, and ObservedMark precedes Min, Max and FirstNonFinite.
 	LastMark     string
 	ObservedMark string
+	// Caveat follows Last.
+	Caveat string
 	// Path is the SVG path data of the curve. It breaks where training was restarted or suspended, where
 	// the server was not watching, and where the value is not finite.
 	Path  string
@@ -67,26 +70,32 @@ type tick struct {
 type chartSet struct {
 	Shown     []chart
 	Collapsed []chart
-	// Omitted lists the metrics that have no chart, because they are not numbers or exceed maxCharts.
-	Omitted []string
+	// Listed names the results, and the metrics that have no chart, because they have no curve or exceed maxCharts.
+	Listed []string
 }
 
-// buildCharts returns a chart for each numeric metric in the order of metricNames, followed by a
-// chart of the progress percentage.
+// buildCharts returns a chart for each metric that has several numbers, in the order of metricNames,
+// followed by a chart of the progress percentage.
 func buildCharts(runs ...plottedRun) chartSet {
 	var set chartSet
 	var all []chart
 	for _, name := range metricNames(runs...) {
-		isNumeric := slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.series[name]) > 0 })
-		if !isNumeric || len(all) == maxCharts {
-			set.Omitted = append(set.Omitted, name)
+		hasChart := len(all) < maxCharts && slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.series[name]) > 1 })
+		if !hasChart || runs[0].last[name].IsResult { // A chart rounds its values.
+			set.Listed = append(set.Listed, name)
+		}
+		if !hasChart {
 			continue
 		}
-		all = append(all, newChart(name, runs, func(run plottedRun) ([]sample, string) { return run.series[name], run.last[name].Mark }))
+		all = append(all, newChart(name, runs, func(run plottedRun) ([]sample, history.MetricValue) {
+			return run.series[name], run.last[name]
+		}))
 	}
 
-	if slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.progress) > 0 }) {
-		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) ([]sample, string) { return run.progress, run.record.Mark() }))
+	if slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.progress) > 1 }) {
+		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) ([]sample, history.MetricValue) {
+			return run.progress, history.MetricValue{Mark: run.record.Mark()}
+		}))
 	}
 
 	set.Shown = all[:min(len(all), shownCharts)]
@@ -94,8 +103,8 @@ func buildCharts(runs ...plottedRun) chartSet {
 	return set
 }
 
-// newChart plots the samples of each run on common axes. getSamples also returns the mark of the last one.
-func newChart(name string, runs []plottedRun, getSamples func(plottedRun) ([]sample, string)) chart {
+// newChart plots the samples of each run on common axes. getSamples also describes the last one.
+func newChart(name string, runs []plottedRun, getSamples func(plottedRun) ([]sample, history.MetricValue)) chart {
 	var all []sample
 	var limit float64
 	for _, run := range runs {
@@ -124,9 +133,10 @@ func newChart(name string, runs []plottedRun, getSamples func(plottedRun) ([]sam
 	}
 
 	for _, run := range runs {
-		samples, mark := getSamples(run)
+		samples, last := getSamples(run)
 		l := newLine(run, samples, y)
-		l.LastMark = mark
+		l.LastMark = last.Mark
+		l.Caveat = last.Caveat
 		c.Lines = append(c.Lines, l)
 	}
 

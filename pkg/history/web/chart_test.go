@@ -26,9 +26,9 @@ func TestChartAxes(t *testing.T) {
 		"2e-5 0":            "0 5e-6 1e-5 1.5e-5 2e-5",
 		"-3 4":              "-4 -2 0 2 4",
 		"12000 15500":       "12k 13k 14k 15k 16k",
-		"5":                 "4.4 4.6 4.8 5 5.2 5.4 5.6",
+		"5 5":               "4.4 4.6 4.8 5 5.2 5.4 5.6",
 		"0 NaN -1e308 +Inf": "0 0.2 0.4 0.6 0.8 1",
-		"5e-324":            "0 0.2 0.4 0.6 0.8 1",
+		"5e-324 5e-324":     "0 0.2 0.4 0.6 0.8 1",
 	} {
 		t.Run(values, func(t *testing.T) {
 			var points []history.ProgressPoint
@@ -48,7 +48,7 @@ func TestChartAxes(t *testing.T) {
 		tl.TrainJob.Spans = []timeline.Span{{Phase: timeline.PhaseSuspended, Start: metav1.NewTime(builders.Time(120))}}
 		samples := []sample{{builders.Time(0), 1}, {builders.Time(100), 0.5}, {builders.Time(200), 0}}
 		run := newPlottedRun("A", &history.Record{}, tl)
-		c := newChart("loss", []plottedRun{run}, func(plottedRun) ([]sample, string) { return samples, "" }).Lines[0]
+		c := newChart("loss", []plottedRun{run}, func(plottedRun) ([]sample, history.MetricValue) { return samples, history.MetricValue{} }).Lines[0]
 		if want := "M0 0L0 0L50 50M100 100L100 100"; c.Path != want {
 			t.Errorf("got path %q, want %q", c.Path, want)
 		}
@@ -98,7 +98,8 @@ func TestChartOutliers(t *testing.T) {
 }
 
 func TestChartShowsTheWholeStep(t *testing.T) {
-	record := &history.Record{ProgressHistory: []history.ProgressPoint{{Metrics: map[string]string{"step": "100024"}}}}
+	point := history.ProgressPoint{Metrics: map[string]string{"step": "100024"}}
+	record := &history.Record{ProgressHistory: []history.ProgressPoint{point, point}}
 	if got := buildCharts(newPlottedRun("A", record, &timeline.Timeline{})).Shown[0].Lines[0].Last; got != "100024" {
 		t.Errorf("got the last value %q, want 100024", got)
 	}

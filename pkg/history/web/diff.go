@@ -122,7 +122,7 @@ func describeLast(run plottedRun, name string) string {
 	if !found && run.record.Mark() != "" {
 		return "not observed"
 	}
-	return last.Mark + last.Value
+	return last.String()
 }
 
 // alignRuns puts the runs on one time axis, which starts at each run's first report. Otherwise, a

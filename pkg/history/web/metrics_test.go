@@ -9,9 +9,12 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/store"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -48,11 +51,48 @@ func TestEveryMetricIsShown(t *testing.T) {
 		want = append(want, fmt.Sprintf("acc%03d", i))
 	}
 
-	page := newTestServer(t, withReports(t, "a", 10, report)).get(t, "/jobs/a-uid", http.StatusOK)
+	page := newTestServer(t, withReports(t, "a", 10, report, report)).get(t, "/jobs/a-uid", http.StatusOK)
 	if got := findAll(page, `<title>(.*) over time`); !slices.Equal(got, want[:maxCharts]) {
 		t.Errorf("got charts %q, want %q", got, want[:maxCharts])
 	}
 	expectTexts(t, page, "phase</th><td>warmup", "acc253</th><td>253", "acc255</th><td>255")
+}
+
+func TestResultIsATable(t *testing.T) {
+	change := withReports(t, "a", 10, "loss=2", "loss=1")
+	result := &results.Result{Metrics: []trainer.Metric{{Name: "loss", Value: "0.123456789"}}}
+	for i := range 16 {
+		result.Metrics = append(result.Metrics, trainer.Metric{Name: fmt.Sprint("score", i), Value: fmt.Sprintf("0.9876543%d", i)})
+	}
+	change.TrainJob.Status.TrainerStatus = results.WithResult(nil, result, 1, metav1.NewTime(builders.Time(80)))
+	point := history.ProgressPoint{Time: builders.Time(80), Metrics: map[string]string{}}
+	for _, metric := range result.Metrics {
+		point.Metrics[metric.Name] = metric.Value
+	}
+	change.ProgressHistory = append(change.ProgressHistory, point)
+	s := newTestServer(t, change)
+
+	for _, path := range []string{"/jobs/a-uid", "/diff?job=a-uid&job=a-uid"} {
+		page := s.get(t, path, http.StatusOK)
+		if got := findAll(page, `<title>(.*) over time`); !slices.Equal(got, []string{"loss"}) {
+			t.Errorf("%s has the charts %q, want only that of the loss", path, got)
+		}
+		for _, metric := range result.Metrics {
+			expectTexts(t, page, "<td>"+metric.Value+"</td>")
+		}
+	}
+}
+
+func TestLastValueOfAFailedAttempt(t *testing.T) {
+	change := withReports(t, "a", 10, "loss=2", "loss=1")
+	change.Summary.State = trainer.TrainJobComplete
+	change.Summary.Restarts = 1
+	change.ProgressHistory[1].Attempt = 1
+	change.ProgressHistory[1].Percentage = new(int32(40))
+	s := newTestServer(t, change, withReports(t, "b", 10, "loss=3"))
+
+	expectTexts(t, s.get(t, "/diff?job=a-uid&job=b-uid", http.StatusOK), "<td>1 (at 40% in attempt 1)</td><td>3</td>")
+	expectTexts(t, s.get(t, "/jobs/a-uid", http.StatusOK), "<b>1</b> <small>(at 40% in attempt 1)")
 }
 
 func TestDivergence(t *testing.T) {
@@ -73,12 +113,12 @@ func TestDivergence(t *testing.T) {
 			want:     []string{"loss has been Infinity " + since},
 		},
 		"loss was never finite": {
-			reports:  []string{"lr=1", "lr=1", "loss=-nan"},
+			reports:  []string{"lr=1", "lr=1", "loss=-nan", "loss=-nan"},
 			diverged: true,
 			want:     []string{"loss has been -nan " + since, "loss over time"},
 		},
 		"loss recovers":  {reports: []string{"loss=1", "loss=NaN", "loss=0"}, want: []string{"where shaded", `d="M11.11 0L11.11 0M22.22 100L22.22 100"`}},
-		"another metric": {reports: []string{"loss=1 grad_norm=inf"}, want: []string{"where shaded", `<b class="failure">+Inf</b>`}},
+		"another metric": {reports: []string{"loss=1 grad_norm=2", "loss=1 grad_norm=inf"}, want: []string{"where shaded", `<b class="failure">+Inf</b>`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newTestServer(t, withReports(t, "a", 10, tc.reports...), withReports(t, "b", 10, "loss=1"))

@@ -2,7 +2,9 @@ package results
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -31,6 +33,24 @@ func Metrics(status *trainer.TrainerStatus) []trainer.Metric {
 
 // IsResult reports whether a value is from the result of training, and not from a progress report.
 func IsResult(metric trainer.Metric) bool { return metric.Source == trainer.MetricSourceResult }
+
+// Caveat returns why a value of a Complete TrainJob may not be that of its final model, as in "at 80%
+// in attempt 1", or "". restarts is the TrainJob's number of restarts.
+func Caveat(metric trainer.Metric, state trainer.TrainJobState, restarts int32) string {
+	if state != trainer.TrainJobComplete || IsResult(metric) {
+		return ""
+	}
+
+	var parts []string
+	if percentage := metric.ProgressPercentage; percentage != nil && *percentage < 100 {
+		parts = append(parts, fmt.Sprintf("at %d%%", *percentage))
+	}
+	if metric.Attempt > 0 && metric.Attempt <= restarts {
+		parts = append(parts, fmt.Sprintf("in attempt %d", metric.Attempt))
+	}
+
+	return strings.Join(parts, " ")
+}
 
 // AddReport returns a status, which may be nil, with the values of a progress report. The report can
 // itself be a result of AddReport. The status keeps what the report omits, except for the remaining time.
