@@ -16,43 +16,53 @@ var (
 	referenceRegexp = regexp.MustCompile(`^\$\([A-Z_][A-Z0-9_]*\)$`)
 )
 
-// MaskArguments returns a copy of a command line with its secrets masked. No shell splits an argument,
-// so a value extends to its end, whatever characters it has. Only the inline script of a shell is
-// masked as text. MaskArguments is idempotent.
+// MaskArguments returns a copy of a command line in which what FindInArguments finds is masked. It is idempotent.
 func MaskArguments(args []string) []string {
-	script := shell.ScriptIndex(args)
 	masked := make([]string, len(args))
-	for i, arg := range args {
-		followsFlag := i > 0 && flagRegexp.MatchString(args[i-1]) && !strings.HasPrefix(arg, "--")
-		switch {
-		case i > 0 && i == script:
-			masked[i] = MaskSecrets(arg)
-		case followsFlag && isSecretArgument(args[i-1], arg):
-			masked[i] = MaskedValue
-		default:
-			masked[i] = maskArgument(arg)
-		}
+	for i, spans := range FindInArguments(args) {
+		masked[i] = Mask(args[i], spans)
 	}
 
 	return masked
 }
 
-func maskArgument(arg string) string {
+// FindInArguments returns the positions of the secrets in each argument of a command line. No shell
+// splits an argument, so a value extends to its end, whatever characters it has. Only the inline script
+// of a shell is searched as text.
+func FindInArguments(args []string) [][]Span {
+	script := shell.ScriptIndex(args)
+	spans := make([][]Span, len(args))
+	for i, arg := range args {
+		followsFlag := i > 0 && flagRegexp.MatchString(args[i-1]) && !strings.HasPrefix(arg, "--")
+		switch {
+		case i > 0 && i == script:
+			spans[i] = FindSecrets(arg)
+		case followsFlag && isSecretArgument(args[i-1], arg):
+			spans[i] = []Span{{End: len(arg)}}
+		default:
+			spans[i] = findInArgument(arg)
+		}
+	}
+
+	return spans
+}
+
+func findInArgument(arg string) []Span {
 	// An assignment can contain another one, as in --env=HF_TOKEN=VALUE.
-	value := arg
+	start := 0
 	for range 2 {
-		match := assignmentRegexp.FindStringSubmatch(value)
+		match := assignmentRegexp.FindStringSubmatch(arg[start:])
 		if match == nil {
 			break
 		}
 
-		value = value[len(match[0]):]
-		if isSecretArgument(match[1], value) {
-			return MaskSecrets(strings.TrimSuffix(arg, value)) + MaskedValue
+		start += len(match[0])
+		if isSecretArgument(match[1], arg[start:]) {
+			return Merge(findFormats(arg[:start]), []Span{{Start: start, End: len(arg)}})
 		}
 	}
 
-	return MaskSecrets(arg)
+	return FindSecrets(arg)
 }
 
 func isSecretArgument(name, value string) bool {

@@ -36,8 +36,8 @@ const tokenPattern = `((hf|gh[pos])_[A-Za-z0-9]{30,}|(github_pat_|glpat-|xox[abp
 var (
 	tokenRegexp      = regexp.MustCompile(`\b` + tokenPattern)
 	wholeTokenRegexp = regexp.MustCompile(`^` + tokenPattern + `$`)
-	// webhookRegexp matches a URL that is all it takes to post to Slack or Discord, and captures its public part.
-	webhookRegexp = regexp.MustCompile(`(hooks\.slack\.com/\w+/|discord(?:app)?\.com/api/(?:v\d+/)?webhooks/)[\w/-]+`)
+	// webhookRegexp matches a URL that is all it takes to post to Slack or Discord, and captures its secret part.
+	webhookRegexp = regexp.MustCompile(`(?:hooks\.slack\.com/\w+/|discord(?:app)?\.com/api/(?:v\d+/)?webhooks/)([\w/-]+)`)
 
 	// secretNameRegexp matches the names of settings that typically hold secrets. It does not match
 	// common training settings such as TOKENIZERS_PARALLELISM and MAX_TOKENS.
@@ -84,49 +84,41 @@ var (
 	openingQuoteRegexp = regexp.MustCompile(`^[ \t]*[bfru]?("""|'''|\\?["'])`)
 	authSchemeRegexp   = regexp.MustCompile(`^(?i:bearer|basic|token) +`)
 
-	// secretPatterns lists the secrets that are detected by format rather than by name. Each
-	// regular expression is evaluated only if the text contains one of the substrings in hints.
+	// secretPatterns lists the secrets that are detected by format rather than by name. Each regular
+	// expression captures the secret first, and is evaluated only if the text contains one of the hints.
 	secretPatterns = []struct {
-		hints       []string
-		pattern     *regexp.Regexp
-		replacement string
+		hints   []string
+		pattern *regexp.Regexp
 	}{
 		// A password in a URL can contain unescaped / and @. Two to five digits before a slash are
 		// a port, not a password.
 		{
-			hints:       []string{"://"},
-			pattern:     regexp.MustCompile(`://([^/\s"':\[]*:(\d*[^\d/\s"']|\d?/|\d{6})[^\s"']*|[^/\s"']+)@`),
-			replacement: "://" + MaskedValue + "@",
+			hints:   []string{"://"},
+			pattern: regexp.MustCompile(`://([^/\s"':\[]*:(\d*[^\d/\s"']|\d?/|\d{6})[^\s"']*|[^/\s"']+)@`),
 		},
 		{
-			hints:       []string{"PRIVATE KEY"},
-			pattern:     regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END |$)`),
-			replacement: "${1}" + MaskedValue + "${2}",
+			hints:   []string{"PRIVATE KEY"},
+			pattern: regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)(?:-----END |$)`),
 		},
 		{
-			hints:       []string{"Bearer "},
-			pattern:     regexp.MustCompile(`Bearer [\w.~+/=-]{16,}`),
-			replacement: "Bearer " + MaskedValue,
+			hints:   []string{"Bearer "},
+			pattern: regexp.MustCompile(`Bearer ([\w.~+/=-]{16,})`),
 		},
 		{
-			hints:       []string{"curl "},
-			pattern:     regexp.MustCompile(`( (?:-u|--user)[ =]["']?[^\s:]+:)[^\s"']+`),
-			replacement: "${1}" + MaskedValue,
+			hints:   []string{"curl "},
+			pattern: regexp.MustCompile(` (?:-u|--user)[ =]["']?[^\s:]+:([^\s"']+)`),
 		},
 		{
-			hints:       []string{" login "},
-			pattern:     regexp.MustCompile(`(wandb login (?:--\S+ )*|(?:docker|podman) login (?:\S+ ){0,4}-p )\w\S*`),
-			replacement: "${1}" + MaskedValue,
+			hints:   []string{" login "},
+			pattern: regexp.MustCompile(`(?:wandb login (?:--\S+ )*|(?:docker|podman) login (?:\S+ ){0,4}-p )(\w\S*)`),
 		},
 		{
-			hints:       []string{"hooks.slack.com/", "/webhooks/"},
-			pattern:     webhookRegexp,
-			replacement: "${1}" + MaskedValue,
+			hints:   []string{"hooks.slack.com/", "/webhooks/"},
+			pattern: webhookRegexp,
 		},
 		{
-			hints:       []string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
-			pattern:     tokenRegexp,
-			replacement: MaskedValue,
+			hints:   []string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
+			pattern: tokenRegexp,
 		},
 	}
 
@@ -200,22 +192,17 @@ func MaskLabel(value string) string {
 	return value
 }
 
-// MaskSecrets replaces the secrets in text with MaskedValue, on a best-effort basis. It detects
-// well-known credential formats, and values assigned to sensitive names in command lines, Python
-// source, JSON, YAML, HTTP headers and URLs. It is idempotent and runs in linear time.
-func MaskSecrets(text string) string {
-	for _, secret := range secretPatterns {
-		for _, hint := range secret.hints {
-			if strings.Contains(text, hint) {
-				text = secret.pattern.ReplaceAllString(text, secret.replacement)
-				break
-			}
-		}
-	}
+// MaskSecrets replaces what FindSecrets finds in text with MaskedValue. It is idempotent.
+func MaskSecrets(text string) string { return Mask(text, FindSecrets(text)) }
 
-	var masked strings.Builder
+// FindSecrets returns the positions of the secrets in text, on a best-effort basis. It detects
+// well-known credential formats, and values assigned to sensitive names in command lines, Python
+// source, JSON, YAML, HTTP headers and URLs. It runs in linear time.
+func FindSecrets(text string) []Span {
+	spans := findFormats(text)
+	text = blank(text, spans)
+
 	var quotes quoteTracker
-	copied := 0
 	for i := 0; i < len(text); {
 		length := strings.IndexFunc(text[i:], endsName)
 		if length < 0 {
@@ -226,18 +213,33 @@ func MaskSecrets(text string) string {
 		isQuotedFlag := strings.HasSuffix(text[:i], "'") && strings.HasPrefix(name, "--")
 		i += max(length, 1)
 		if start, end := findSecret(name, text[i:], quotes.openAt(text, i), isQuotedFlag); start < end {
-			masked.WriteString(text[copied : i+start])
-			masked.WriteString(MaskedValue)
+			spans = append(spans, Span{Start: i + start, End: i + end})
 			i += end
-			copied = i
 		}
 	}
 
-	if copied == 0 {
-		return text
+	return Merge(spans)
+}
+
+// findFormats returns the positions of the secrets that secretPatterns describes.
+func findFormats(text string) []Span {
+	var all []Span
+	for _, secret := range secretPatterns {
+		if !slices.ContainsFunc(secret.hints, func(hint string) bool { return strings.Contains(text, hint) }) {
+			continue
+		}
+
+		var spans []Span
+		for _, match := range secret.pattern.FindAllStringSubmatchIndex(text, -1) {
+			if text[match[2]:match[3]] != MaskedValue {
+				spans = append(spans, Span{Start: match[2], End: match[3]})
+			}
+		}
+		text = blank(text, spans)
+		all = Merge(all, spans)
 	}
 
-	return masked.String() + text[copied:]
+	return all
 }
 
 // endsName reports whether r cannot be part of a setting's name.

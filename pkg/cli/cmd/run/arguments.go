@@ -79,29 +79,22 @@ type hiddenCommand struct {
 
 // extractCredentials replaces everything that the history server would mask in a command.
 func extractCredentials(command []string) hiddenCommand {
-	hidden := hiddenCommand{command: slices.Clone(command), escaped: launch.EscapeAll(command)}
-	for i, masked := range redact.MaskArguments(command) {
-		if masked == command[i] {
-			continue
-		}
-
-		public := strings.Split(masked, redact.MaskedValue)
-		rest := strings.TrimPrefix(command[i], public[0])
-		hidden.command[i] = public[0]
-		hidden.escaped[i] = launch.Escape(public[0])
-		for n, text := range public[1:] {
-			var value string
-			if isLast := n == len(public)-2; isLast {
-				value = strings.TrimSuffix(rest, text)
-			} else {
-				value, rest, _ = strings.Cut(rest, text)
-			}
-
+	hidden := hiddenCommand{command: make([]string, len(command)), escaped: make([]string, len(command))}
+	for i, spans := range redact.FindInArguments(command) {
+		var plain, escaped string
+		copied := 0
+		for _, span := range spans {
 			name := argumentEnvPrefix + strconv.Itoa(len(hidden.values)+1)
-			hidden.values = append(hidden.values, corev1.EnvVar{Name: name, Value: value})
-			hidden.command[i] += "$(" + name + ")" + text
-			hidden.escaped[i] += "$(" + name + ")" + launch.Escape(text)
+			hidden.values = append(hidden.values, corev1.EnvVar{Name: name, Value: command[i][span.Start:span.End]})
+
+			public := command[i][copied:span.Start]
+			plain += public + "$(" + name + ")"
+			escaped += launch.Escape(public) + "$(" + name + ")"
+			copied = span.End
 		}
+
+		hidden.command[i] = plain + command[i][copied:]
+		hidden.escaped[i] = escaped + launch.Escape(command[i][copied:])
 	}
 
 	return hidden

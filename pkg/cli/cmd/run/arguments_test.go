@@ -18,7 +18,7 @@ func TestExtractCredentials(t *testing.T) {
 		{command: []string{"sh", "-c", `t --password=k7'&'V --token 'a'"b"; ls`}, want: `sh -c t --password=$(1) --token $(2); ls`},
 		{command: []string{"sh", "-c", "train --auth me:hf_" + strings.Repeat("aB3", 12)}, want: "sh -c train --auth $(1)"},
 		{command: []string{"sh", "-c", "SLACK_SECRET=https://hooks.slack.com/services/T0/B0/x train"}, want: "sh -c SLACK_SECRET=$(1) train"},
-		{command: []string{"sh", "-c", `a --token 'b' (masked) --token 'b'`}, want: `sh -c a --token '$(1)' $(2) --token '$(3)'`},
+		{command: []string{"sh", "-c", `a --token 'b' (masked) --token 'b'`}, want: `sh -c a --token '$(1)' (masked) --token '$(2)'`},
 	} {
 		hidden := extractCredentials(tc.command)
 		if got := strings.ReplaceAll(strings.Join(hidden.escaped, " "), argumentEnvPrefix, ""); got != tc.want {

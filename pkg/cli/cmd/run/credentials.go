@@ -30,7 +30,7 @@ func isReadByController(name string) bool {
 
 // looksLikeCredential recognizes a name such as WANDB_API_KEY, or a value such as a URL with a password.
 func looksLikeCredential(name, value string) bool {
-	return redact.IsSecret(name, value) || redact.MaskSecrets(value) != value
+	return redact.IsSecret(name, value) || len(redact.FindSecrets(value)) > 0
 }
 
 var (

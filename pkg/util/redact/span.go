@@ -1,0 +1,59 @@
+package redact
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// Span is the position of a secret in a text, as in text[Start:End]. The functions of this package
+// return spans that are sorted, are not empty, and do not overlap.
+type Span struct {
+	Start int
+	End   int
+}
+
+// Merge returns the union of several lists of spans in the same text.
+func Merge(lists ...[]Span) []Span {
+	all := slices.Concat(lists...)
+	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.Start, b.Start) })
+
+	var merged []Span
+	for _, span := range all {
+		switch last := len(merged) - 1; {
+		case span.Start >= span.End:
+		case last >= 0 && span.Start <= merged[last].End:
+			merged[last].End = max(merged[last].End, span.End)
+		default:
+			merged = append(merged, span)
+		}
+	}
+
+	return merged
+}
+
+// Mask replaces each span of text with MaskedValue.
+func Mask(text string, spans []Span) string {
+	return replace(text, spans, func(Span) string { return MaskedValue })
+}
+
+// blank overwrites each span of text, so that nothing in it is recognized again, and all positions remain.
+func blank(text string, spans []Span) string {
+	return replace(text, spans, func(span Span) string { return strings.Repeat("*", span.End-span.Start) })
+}
+
+func replace(text string, spans []Span, replacement func(Span) string) string {
+	if len(spans) == 0 {
+		return text
+	}
+
+	var result strings.Builder
+	copied := 0
+	for _, span := range spans {
+		result.WriteString(text[copied:span.Start])
+		result.WriteString(replacement(span))
+		copied = span.End
+	}
+
+	return result.String() + text[copied:]
+}
