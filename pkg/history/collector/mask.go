@@ -58,6 +58,9 @@ func (m masker) maskObject(field string, object map[string]any) (changed bool) {
 		case m.isSecretEntry(field, name, key, text):
 			object[key] = redact.MaskedValue
 			changed = changed || text != redact.MaskedValue
+		case isText && (key == "image" || key == "imageID"):
+			object[key] = redact.MaskImage(text)
+			changed = changed || object[key] != text
 		case !isName(key, text):
 			masked, hasSecret := m.mask(key, element)
 			object[key] = masked

@@ -239,3 +239,19 @@ func TestOmitCommands(t *testing.T) {
 		t.Errorf("maskYAML() = %q for an external runtime, want an empty string", got)
 	}
 }
+
+func TestImageIsNotMasked(t *testing.T) {
+	for image, want := range map[string]string{
+		"token-classification:1.4.0":              "token-classification:1.4.0",
+		"signature-verification:nightly":          "signature-verification:nightly",
+		"me:hunter2@registry.example.com/auth:v2": "(masked)@registry.example.com/auth:v2",
+	} {
+		job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Image: &image}))
+		if got := *newFixture(t).trim(job).(*trainer.TrainJob).Spec.Trainer.Image; got != want {
+			t.Errorf("got the image %q, want %q", got, want)
+		}
+		if got := (masker{}).maskYAML("image: " + image + "\n"); !strings.Contains(got, want) {
+			t.Errorf("got the snapshot %q, want the image %q", got, want)
+		}
+	}
+}

@@ -36,18 +36,24 @@ func FindInArguments(args []string) [][]Span {
 		followsFlag := i > 0 && flagRegexp.MatchString(args[i-1]) && !strings.HasPrefix(arg, "--")
 		switch {
 		case i > 0 && i == script:
-			spans[i] = FindSecrets(arg)
-		case followsFlag && isSecretArgument(args[i-1], arg):
+			spans[i] = FindInScript(arg)
+		case followsFlag && isSecretArgument(args[i-1], arg) && !isOrdinaryOption(args[i-1], arg):
 			spans[i] = []Span{{End: len(arg)}}
 		default:
-			spans[i] = findInArgument(arg)
+			// The first argument of a container can continue the command of its image.
+			before := "command "
+			if i > 0 {
+				before = args[i-1][max(len(args[i-1])-maxLookaheadBytes, 0):] + " "
+			}
+			spans[i] = findInArgument(arg, before)
 		}
 	}
 
 	return spans
 }
 
-func findInArgument(arg string) []Span {
+// findInArgument returns the positions of the secrets in an argument. before is the command line that precedes it.
+func findInArgument(arg, before string) []Span {
 	// An assignment can contain another one, as in --env=HF_TOKEN=VALUE.
 	start := 0
 	for range 2 {
@@ -56,8 +62,14 @@ func findInArgument(arg string) []Span {
 			break
 		}
 
+		name := match[1]
 		start += len(match[0])
-		if isSecretArgument(match[1], arg[start:]) {
+		switch value := arg[start:]; {
+		case !isSecretArgument(name, value):
+			before = arg[:start]
+		case isOption(name, before) && isOrdinaryOption(name, value):
+			return findFormats(arg)
+		default:
 			return Merge(findFormats(arg[:start]), []Span{{Start: start, End: len(arg)}})
 		}
 	}

@@ -83,6 +83,7 @@ func TestKnownFormats(t *testing.T) {
 	for _, token := range []string{
 		"sk-" + strings.Repeat("aB3", 16), "sk-" + strings.Repeat("a3", 16), "sk-or-v1-" + strings.Repeat("a3", 32),
 		"sk-proj-" + strings.Repeat("aB3_x-", 20), "sk-ant-api03-" + strings.Repeat("aB3_x-", 15), "ghp_" + strings.Repeat("aB3", 12),
+		"wandb_v1_" + strings.Repeat("aB3", 9) + "_" + strings.Repeat("aB3", 16),
 	} {
 		expectMasked(t, "got "+token+".", "got (masked).")
 		if !ContainsToken("a="+token) || MaskLabel(token) != MaskedValue || MaskLabel("a."+token) != "a."+token {

@@ -9,7 +9,8 @@ import (
 // MaskedValue is the placeholder that replaces secret values.
 const MaskedValue = "(masked)"
 
-// dataKeyQualifiers are the words before "key" in the names that dataKeyRegexp matches.
+// dataKeyQualifiers are the words before "key" in the names that dataKeyRegexp matches. They
+// decide for environment variables, code and data. Flags and Hydra overrides need none: see isOrdinaryOption.
 var dataKeyQualifiers = []string{
 	"answer", "audio", "batch", "caption", "chosen", "class", "column", "completion", "cond_stage", "content", "context",
 	"conversation", "dataset", "dict", "eval", "feature", "field", "first_stage", "group", "id", "ignore", "image", "index",
@@ -21,17 +22,23 @@ var dataKeyQualifiers = []string{
 // keyRolePattern matches what can follow "key" in the names that dataKeyRegexp matches.
 const keyRolePattern = `[_.-](column|col|field|name|prefix)s?`
 
+// loginPattern matches the end of a name such as dbpass, but not of bypass or forward_pass.
+const loginPattern = `(admin|db|ftp|mongo|pg|proxy|redis|root|smtp|sql|ssh|user)[_.-]?(pass|pwd?)$`
+
+// wandbLoginPattern matches what precedes the key in "wandb login". Only the flag --host has a value.
+const wandbLoginPattern = `wandb login (?:--host[ =]\S+ |--[^h\s]\S* )*`
+
 // wordPattern matches a word such as text, TEXT or questionText2, but rarely random letters of mixed case.
 const wordPattern = `([A-Z]{1,10}|[A-Za-z][a-z]{0,19}([A-Z][a-z]{2,19}){0,2})\d{0,2}`
 
 // literalPattern matches a number with an optional unit, or a constant.
 const literalPattern = `([-+]?(\d{1,12}(\.\d*)?|\.\d+)([eE][-+]?\d+)?(%|[mnuµ]?s|[kKMB])?(/\w{1,6})?|(?i:-?inf|nan|true|false|none|null))`
 
-// tokenPattern matches Hugging Face, GitHub, GitLab, OpenAI, Anthropic and Slack tokens, AWS access key
-// IDs, and JWTs. After "sk-", it requires more than a name such as sk-bert-finetune-lr-0001 has.
+// tokenPattern matches Hugging Face, GitHub, GitLab, OpenAI, Anthropic, Slack and W&B tokens, AWS access
+// key IDs, and JWTs. After "sk-", it requires more than a name such as sk-bert-finetune-lr-0001 has.
 const tokenPattern = `((hf|gh[pos])_[A-Za-z0-9]{30,}|(github_pat_|glpat-|xox[abp]-)[\w-]{20,}|` +
 	`sk-([A-Za-z0-9]+-){0,2}[A-Za-z0-9]{32}[\w-]*|sk-(proj|svcacct|admin|ant)-[\w-]{64,}|` +
-	`A[KS]IA[A-Z0-9]{16}|eyJ[\w-]+\.eyJ[\w.-]+)`
+	`wandb_v1_([A-Za-z0-9]{20}\w*|\w{70,})|A[KS]IA[A-Z0-9]{16}|eyJ[\w-]+\.eyJ[\w.-]+)`
 
 var (
 	tokenRegexp      = regexp.MustCompile(`\b` + tokenPattern)
@@ -43,13 +50,15 @@ var (
 	// common training settings such as TOKENIZERS_PARALLELISM and MAX_TOKENS.
 	secretNameRegexp = regexp.MustCompile(`(?i)(token|secret|password|passwd|passphrase|credentials?|` +
 		`(api|access|account|private|secret)_?key)([^a-z]|$)` +
-		`|(^|[^a-z])(auth|authorization|cookie|pass|pwd|keys?|sig|signature)([^a-z]|$)|(^|[^a-z])(pat|pw)$`)
+		`|(^|[^a-z])(auth|authorization|cookie|pass|pwd|keys?|sig|signature)([^a-z]|$)|(^|[^a-z])(pat|pw)$|` + loginPattern)
 	// secretNameHints has a substring of every match of secretNameRegexp, which is too slow to run
 	// on each word of a log.
 	secretNameHints = []string{"token", "secret", "pass", "credential", "key", "auth", "cookie", "pw", "pat", "sig"}
 	// passwordNameRegexp matches the names of settings that are treated as secrets even if the
 	// value is numeric.
-	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd)|PASS$|PW$|-pass$|^pass$`)
+	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd|` + loginPattern + `)|PASS$|PW$|-pass$|^pass$`)
+	// passcodeRegexp matches a flag with a number that is too long for a count or a weight, as in "--pw 90817264".
+	passcodeRegexp = regexp.MustCompile(`(?i)^-.*(pass|pw) \d{6,}$`)
 	// tokenizerNameRegexp matches the names of a tokenizer's special tokens.
 	tokenizerNameRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(bos|eos|pad|unk|sep|cls|mask)[_-]token`)
 	// textTokenRegexp matches the end of a name in which a token is probably a piece of text: after a
@@ -110,14 +119,22 @@ var (
 		},
 		{
 			hints:   []string{" login "},
-			pattern: regexp.MustCompile(`(?:wandb login (?:--\S+ )*|(?:docker|podman) login (?:\S+ ){0,4}-p )(\w\S*)`),
+			pattern: regexp.MustCompile(`(?:docker|podman) login (?:\S+ ){0,4}-p (\w\S*)`),
+		},
+		{
+			hints:   []string{"wandb login "},
+			pattern: regexp.MustCompile(wandbLoginPattern + `(\w\S*)`),
+		},
+		{
+			hints:   []string{"wandb login "},
+			pattern: regexp.MustCompile(wandbLoginPattern + `["'](\w[^\s"']*)`),
 		},
 		{
 			hints:   []string{"hooks.slack.com/", "/webhooks/"},
 			pattern: webhookRegexp,
 		},
 		{
-			hints:   []string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
+			hints:   []string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ", "wandb_v1_"},
 			pattern: tokenRegexp,
 		},
 	}
@@ -168,13 +185,13 @@ func IsSecret(name, value string) bool {
 	}
 
 	// A service generates its access tokens, so they are never words or file names.
-	isReadable := fieldNamesRegexp.MatchString(value) || textFileRegexp.MatchString(value)
-	isText := isReadable && textTokenRegexp.MatchString(name)
+	isWords := fieldNamesRegexp.MatchString(value) || textFileRegexp.MatchString(value)
+	isText := isWords && textTokenRegexp.MatchString(name)
 	if isText || specialTokenRegexp.MatchString(value) {
 		return secretNameRegexp.MatchString(strings.ReplaceAll(strings.ToLower(name), "token", ""))
 	}
 
-	return !literalsRegexp.MatchString(value) || passwordNameRegexp.MatchString(name)
+	return !literalsRegexp.MatchString(value) || passwordNameRegexp.MatchString(name) || passcodeRegexp.MatchString(name+" "+value)
 }
 
 // ContainsToken reports whether text has a credential that its format identifies, whatever its name.
@@ -198,24 +215,54 @@ func MaskSecrets(text string) string { return Mask(text, FindSecrets(text)) }
 // FindSecrets returns the positions of the secrets in text, on a best-effort basis. It detects
 // well-known credential formats, and values assigned to sensitive names in command lines, Python
 // source, JSON, YAML, HTTP headers and URLs. It runs in linear time.
-func FindSecrets(text string) []Span {
+func FindSecrets(text string) []Span { return find(text, endOfPrintedWord) }
+
+// FindInScript is like FindSecrets, for a text that a shell runs. An operator such as & ends a value there.
+func FindInScript(script string) []Span {
+	return find(script, func(_ string, end int, _ byte) int { return end })
+}
+
+// find returns the positions of the secrets in text. endOfWord continues a word at which a shell would stop.
+func find(text string, endOfWord func(text string, end int, enclosing byte) int) []Span {
 	spans := findFormats(text)
 	text = blank(text, spans)
 
 	var quotes quoteTracker
+	covered := 0
 	for i := 0; i < len(text); {
 		length := strings.IndexFunc(text[i:], endsName)
 		if length < 0 {
 			break
 		}
 
+		before := text[:i]
 		name := text[i : i+length]
-		isQuotedFlag := strings.HasSuffix(text[:i], "'") && strings.HasPrefix(name, "--")
 		i += max(length, 1)
-		if start, end := findSecret(name, text[i:], quotes.openAt(text, i), isQuotedFlag); start < end {
-			spans = append(spans, Span{Start: i + start, End: i + end})
-			i += end
+		if !isSecretName(name) || isImage(before, name, text[i:]) {
+			continue
 		}
+
+		enclosing := quotes.openAt(text, i)
+		isQuotedFlag := strings.HasSuffix(before, "'") && strings.HasPrefix(name, "--")
+		value := findValue(name, text[i:], enclosing, isQuotedFlag)
+		if value.Start >= value.End {
+			continue
+		}
+
+		// In a URL and a connection string, an operator does separate the settings.
+		span := Span{Start: i + value.Start, End: i + value.End}
+		isSeparated := strings.LastIndexAny(before[max(len(before)-1, 0):], "?&;") >= 0
+		if value.isBareWord && !isSeparated && span.End > covered {
+			span.End = endOfWord(text, span.End, enclosing)
+		}
+		if value.inCommandLine && isOption(name, before) && isOrdinaryOption(name, text[span.Start:span.End]) {
+			continue
+		}
+
+		// The continuation of the word can have the name of another secret, so the search includes it.
+		spans = append(spans, span)
+		covered = max(covered, span.End)
+		i += value.End
 	}
 
 	return Merge(spans)
@@ -259,18 +306,23 @@ func isSecretName(name string) bool {
 	return hasHint && secretNameRegexp.MatchString(name)
 }
 
-// findSecret returns the position of a secret value in text, or an empty range if there is none.
+// assignedValue is the value of a setting that has a secret's name.
+type assignedValue struct {
+	Span
+	// inCommandLine is true for the syntax of an argument. isBareWord is true if it also has no quotes around it.
+	inCommandLine bool
+	isBareWord    bool
+}
+
+// findValue returns the position of a secret value in text, or an empty one if there is none.
 // text is the input that follows the setting's name. enclosing is the quote that is open at the name,
 // or zero. isQuotedFlag specifies that a quote precedes the name, as in '--password=a&b'.
-func findSecret(name, text string, enclosing byte, isQuotedFlag bool) (start, end int) {
-	if !isSecretName(name) {
-		return 0, 0
-	}
-
+func findValue(name, text string, enclosing byte, isQuotedFlag bool) assignedValue {
+	start := 0
 	peek := func() string { return text[start:min(start+maxLookaheadBytes, len(text))] }
 	match := separatorRegexp.FindStringSubmatch(peek())
 	if match == nil {
-		return 0, 0
+		return assignedValue{}
 	}
 
 	syntax := shellAssignment
@@ -291,28 +343,28 @@ func findSecret(name, text string, enclosing byte, isQuotedFlag bool) (start, en
 	scheme := authSchemeRegexp.FindString(peek())
 	start += len(scheme)
 	if !isSecretAssignment(name, syntax, quote, peek()) {
-		return 0, 0
+		return assignedValue{}
 	}
 
 	isShell := syntax == shellAssignment || syntax == flagArgument
 	if quote == "" {
 		value := unquotedValue(name, syntax, text[start:], enclosing)
 		if syntax == mapEntry && scheme == "" && isProse(value, text[start+len(value):]) {
-			return 0, 0
+			return assignedValue{}
 		}
 
-		return start, start + trimValue(value)
+		return assignedValue{Span: Span{Start: start, End: start + trimValue(value)}, inCommandLine: isShell, isBareWord: isShell}
 	}
 
 	// A shell continues the word after the quote, as in --password='k7'"&"Vq9x. Python does not.
-	end = start + quotedValueLength(text[start:], quote)
+	end := start + quotedValueLength(text[start:], quote)
 	if rest, isClosed := strings.CutPrefix(text[end:], quote); isClosed && isShell && isFlagOrEnvName(name) {
 		if length := trimValue(rest[:shellWordLength(rest, enclosing)]); length > 0 {
-			return len(match[0]), end + len(quote) + length
+			return assignedValue{Span: Span{Start: len(match[0]), End: end + len(quote) + length}}
 		}
 	}
 
-	return start, end
+	return assignedValue{Span: Span{Start: start, End: end}, inCommandLine: isShell || syntax == listElement}
 }
 
 // unquotedValue returns the start of text that is the value of a setting.
@@ -349,7 +401,9 @@ func isSecretAssignment(name string, syntax int, quote, value string) bool {
 	if match := leadingLiteralRegexp.FindStringSubmatch(value); match != nil {
 		value = match[1]
 	}
-	if !IsSecret(name, value) || strings.HasPrefix(value, MaskedValue) || isExpression(quote, value) {
+	// The format of a token has shown where it ends, and another setting can follow it.
+	isFound := strings.HasPrefix(value, MaskedValue) || strings.HasPrefix(value, blankedToken)
+	if !IsSecret(name, value) || isFound || isExpression(quote, value) {
 		return false
 	}
 

@@ -20,6 +20,7 @@ func TestMaskSecrets(t *testing.T) {
 		`RUN="HF_TOKEN=§ train"`,
 		"AWS_SECRET_ACCESS_KEY=§ accessToken=§ auth=",
 		"wandb login --relogin § && docker login -u me -p § registry.example.com",
+		`wandb login "§"; wandb login --host https://wandb.example.com §`,
 		// Python, including the call that the Kubeflow SDK appends to a training function
 		"train(**{'hf_token': '§'})",
 		"train(**{'lr': 0.01, 'env': {'WANDB_API_KEY': '§'}, 'max_tokens': 512})",
@@ -69,6 +70,10 @@ func TestMaskSecrets(t *testing.T) {
 	} {
 		expectMasked(t, text, want)
 	}
+}
+
+func TestSettingAfterKnownToken(t *testing.T) {
+	expectMasked(t, "token=hf_"+strings.Repeat("a", 34)+",password: hunter2", "token=(masked),password: (masked)")
 }
 
 func TestMaskSecretsKeepsOtherText(t *testing.T) {

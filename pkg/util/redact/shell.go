@@ -1,6 +1,9 @@
 package redact
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // wordDelimiters end an unquoted value.
 const wordDelimiters = " \t\r\n;&|\"'"
@@ -48,6 +51,23 @@ func shellWordLength(text string, enclosing byte) (length int) {
 		}
 
 		length += end + 2
+	}
+}
+
+// continuationRegexp matches the operators or the quote in the middle of a printed word, and the next character.
+var continuationRegexp = regexp.MustCompile(`^([;&|]+[^\s;&|"']|["'][A-Za-z0-9])`)
+
+// endOfPrintedWord returns where a word ends that a shell would end at the given index. A program prints
+// its arguments without quotes, as argparse does in "unrecognized arguments: --db-password=k7&Vq9x".
+func endOfPrintedWord(text string, end int, enclosing byte) int {
+	for {
+		match := continuationRegexp.FindString(text[end:min(end+maxLookaheadBytes, len(text))])
+		if match == "" {
+			return end
+		}
+
+		end += len(match)
+		end += trimValue(text[end : end+shellWordLength(text[end:], enclosing)])
 	}
 }
 

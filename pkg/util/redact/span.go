@@ -32,14 +32,30 @@ func Merge(lists ...[]Span) []Span {
 	return merged
 }
 
+// FindValues returns the positions at which text has one of the given secrets, none of which can be empty.
+func FindValues(text string, secrets []string) []Span {
+	var spans []Span
+	for _, secret := range secrets {
+		for end := 0; strings.Contains(text[end:], secret); {
+			end += strings.Index(text[end:], secret) + len(secret)
+			spans = append(spans, Span{Start: end - len(secret), End: end})
+		}
+	}
+
+	return Merge(spans)
+}
+
 // Mask replaces each span of text with MaskedValue.
 func Mask(text string, spans []Span) string {
 	return replace(text, spans, func(Span) string { return MaskedValue })
 }
 
+// blankedToken is how a token starts after blank has overwritten it.
+var blankedToken = strings.Repeat("\x00", 16)
+
 // blank overwrites each span of text, so that nothing in it is recognized again, and all positions remain.
 func blank(text string, spans []Span) string {
-	return replace(text, spans, func(span Span) string { return strings.Repeat("*", span.End-span.Start) })
+	return replace(text, spans, func(span Span) string { return strings.Repeat("\x00", span.End-span.Start) })
 }
 
 func replace(text string, spans []Span, replacement func(Span) string) string {
