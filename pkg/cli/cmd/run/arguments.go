@@ -51,7 +51,7 @@ func (p *plan) hideArguments(c *cluster.Client, credentials map[string]string) (
 	// references. Otherwise, it would omit the tool's environment variables, and each pod would train alone.
 	rendered := slices.DeleteFunc(trainjob.FindContainer(template.Spec.Containers, trainer.ContainerNode).Env, isArgumentEnv)
 	if !slices.EqualFunc(rendered, p.node().Env, func(a, b corev1.EnvVar) bool { return a.Name == b.Name }) {
-		if slices.ContainsFunc(p.command, redact.ContainsToken) {
+		if slices.ContainsFunc(p.command, containsKnownCredential) {
 			return nil, errors.New("the command has an access token, which everyone who can read the TrainJob would see: " + howToPassCredential)
 		}
 
@@ -77,10 +77,10 @@ type hiddenCommand struct {
 	values  []corev1.EnvVar
 }
 
-// extractCredentials replaces everything that the history server would mask in a command.
+// extractCredentials replaces everything that findInCommand finds.
 func extractCredentials(command []string) hiddenCommand {
 	hidden := hiddenCommand{command: make([]string, len(command)), escaped: make([]string, len(command))}
-	for i, spans := range redact.FindInArguments(command) {
+	for i, spans := range findInCommand(command) {
 		var plain, escaped string
 		copied := 0
 		for _, span := range spans {
@@ -102,16 +102,14 @@ func extractCredentials(command []string) hiddenCommand {
 
 // quoteMasked formats a command line for display, without its credentials.
 func quoteMasked(args []string) string {
-	words := redact.MaskArguments(args)
-	if len(args) == 1 { // It can be a command line for a shell.
-		words[0] = redact.MaskSecrets(args[0])
-	}
+	words := make([]string, len(args))
+	for i, spans := range findInCommand(args) {
+		words[i] = redact.Mask(args[i], spans)
 
-	for i, word := range words {
 		// The parentheses of the placeholder are no reason for quotes.
-		plain := strings.ReplaceAll(word, redact.MaskedValue, "_")
-		if word == args[i] || shell.Quote([]string{plain}) != plain {
-			words[i] = shell.Quote([]string{word})
+		plain := strings.ReplaceAll(words[i], redact.MaskedValue, "_")
+		if len(spans) == 0 || shell.Quote([]string{plain}) != plain {
+			words[i] = shell.Quote([]string{words[i]})
 		}
 	}
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -14,6 +16,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/cluster"
+	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/util/redact"
 )
@@ -30,7 +33,61 @@ func isReadByController(name string) bool {
 
 // looksLikeCredential recognizes a name such as WANDB_API_KEY, or a value such as a URL with a password.
 func looksLikeCredential(name, value string) bool {
-	return redact.IsSecret(name, value) || len(redact.FindSecrets(value)) > 0
+	return redact.IsSecret(name, value) || len(redact.FindSecrets(value)) > 0 || containsKnownCredential(value)
+}
+
+// containsKnownCredential reports whether a text certainly has a credential: one in a well-known
+// format, or one from the user's environment.
+func containsKnownCredential(text string) bool {
+	return redact.ContainsToken(text) || len(redact.FindValues(text, localCredentials())) > 0
+}
+
+// findInCommand returns the positions of the credentials in each argument.
+func findInCommand(command []string) [][]redact.Span {
+	spans := redact.FindInArguments(command)
+	if len(command) == 1 { // It can be a command line for a shell.
+		spans[0] = redact.FindInScript(command[0])
+	}
+
+	local := localCredentials()
+	for i, arg := range command {
+		spans[i] = redact.Merge(spans[i], redact.FindValues(arg, local))
+	}
+
+	return spans
+}
+
+// minCredentialLength keeps a short value, such as "true" or "admin", from matching ordinary arguments.
+const minCredentialLength = 16
+
+// localCredentials returns the values of the credential variables in the user's environment. The
+// user's shell has expanded an argument such as $WANDB_API_KEY, so only its value identifies it.
+func localCredentials() []string {
+	var values []string
+	for _, entry := range os.Environ() {
+		name, value, _ := strings.Cut(entry, "=")
+		if len(value) >= minCredentialLength && redact.IsSecret(name, value) && !isLocalPath(value) {
+			values = append(values, value, launch.Escape(value)) // The arguments of torchrun are escaped.
+		}
+	}
+
+	return values
+}
+
+// isLocalPath reports whether a value, such as that of PWD or SSH_AUTH_SOCK, starts with a file or a
+// directory of this machine. A slash alone proves nothing, because a key of AWS can start with one.
+func isLocalPath(value string) bool {
+	if strings.HasPrefix(value, "~/") {
+		return true
+	}
+
+	for path := filepath.Clean(value); path != filepath.Dir(path); path = filepath.Dir(path) {
+		if _, err := os.Lstat(path); err == nil {
+			return true
+		}
+	}
+
+	return false
 }
 
 var (
@@ -67,13 +124,13 @@ func checkUnmovableCredentials(variables []corev1.EnvVar, warn func(string)) err
 	for _, env := range variables {
 		_, hasReference := unescape(env.Value)
 		published := passwordReferenceRegexp.ReplaceAllString(env.Value, "://")
-		hasCredential := redact.ContainsToken(env.Value) || looksLikeCredential(env.Name, published)
+		hasCredential := containsKnownCredential(env.Value) || looksLikeCredential(env.Name, published)
 		if !hasReference || referencesRegexp.MatchString(env.Value) || !hasCredential {
 			continue
 		}
 
 		problem := "spec.trainer.env[" + env.Name + "] refers to another variable, so everyone who can read the TrainJob sees it"
-		if redact.ContainsToken(env.Value) {
+		if containsKnownCredential(env.Value) {
 			return errors.New(problem + ", and it has an access token: " + advice + env.Name)
 		}
 

@@ -1,12 +1,15 @@
 package run
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/render/framework"
 )
 
 func TestCredentialsInManifest(t *testing.T) {
@@ -54,6 +57,53 @@ func TestReferenceInURL(t *testing.T) {
 		err := checkUnmovableCredentials([]corev1.EnvVar{{Name: "DATABASE_URL", Value: value}}, func(string) { isWarned = true })
 		if err != nil || isWarned != wantWarning {
 			t.Errorf("%s: got the error %v and a warning: %t, want %t", value, err, isWarned, wantWarning)
+		}
+	}
+}
+
+func TestCredentialsOfTheEnvironment(t *testing.T) {
+	// No name in the commands, and no format, identifies these values.
+	for _, key := range []string{"3f9a0c71d2e84b56a7c13f9a0c71d2e84b56a7c1", "/Jal7rXUtnFEMI/K7MDENG+bPxRfiCY", "k7$Vq9x$T2mLp4Zr8"} {
+		t.Setenv("WANDB_API_KEY", key)
+		for _, template := range []string{
+			"train.py|--use_wandb|§", "train.py|logger=a,§,§", "wandb|login|--host|https://example.com|§",
+			"sh|-c|aws configure set aws_secret_access_key § && train", `echo "§" && train`,
+		} {
+			args := strings.Split(strings.ReplaceAll(template, "§", key), "|")
+			command := launch.Parse(args, func(string) bool { return true }).Command(framework.Torch)
+			hidden := extractCredentials(command)
+			for _, public := range []string{strings.Join(hidden.escaped, " "), quoteMasked(args), quoteMasked(command)} {
+				if strings.Contains(public, key[:4]) || strings.Contains(public, key[len(key)-4:]) {
+					t.Errorf("%s: the key remains in %s", template, public)
+				}
+			}
+			if want := strings.Count(template, "§"); len(hidden.values) != want {
+				t.Errorf("%s: the Secret has %v, want %d values", template, hidden.values, want)
+			}
+		}
+
+		flags := &jobFlags{env: []string{"OPTIONS=--log " + key}}
+		if err := flags.applyEnv(&trainer.Trainer{}); err != nil || flags.credentials["OPTIONS"] != "--log "+key {
+			t.Errorf("the Secret has %v (error: %v), want the variable that contains the key", flags.credentials, err)
+		}
+		if err := checkUnmovableCredentials([]corev1.EnvVar{{Name: "OPTIONS", Value: "$(A) " + key}}, func(string) {}); err == nil {
+			t.Error("got no error for a key that must stay in the TrainJob")
+		}
+	}
+}
+
+func TestOrdinaryValuesOfTheEnvironment(t *testing.T) {
+	dir := t.TempDir()
+	for name, value := range map[string]string{
+		"PWD":                            dir,
+		"SSH_AUTH_SOCK":                  filepath.Join(dir, "gone", "agent.1"),
+		"GOOGLE_APPLICATION_CREDENTIALS": "~/keys/service-account.json",
+		"DB_PASSWORD":                    "fifteen-letters",
+		"WANDB_PROJECT":                  "3f9a0c71d2e84b56a7c1",
+	} {
+		t.Setenv(name, value)
+		if hidden := extractCredentials([]string{"train", "--out", value}); len(hidden.values) > 0 {
+			t.Errorf("the value of %s is taken for a credential", name)
 		}
 	}
 }
