@@ -3,7 +3,10 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +21,8 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/store"
+	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 	"github.com/trainjob/controller/test/util/postgres"
 )
@@ -119,23 +124,30 @@ func expectHistoryRecord(t *testing.T, admin harness.Shell, uid types.UID) {
 	})
 }
 
+func deleteHistoryServer(t *testing.T) {
+	if out, err := env.TryKubectl(context.Background(), "delete", "-k", filepath.Join(harness.SourceDir(), "artifacts", "history")); err != nil {
+		t.Errorf("failed to delete the history server: %v\n%s", err, out)
+	}
+}
+
+func getHistoryPod(t *testing.T) *corev1.Pod {
+	t.Helper()
+	pods, err := env.Core.CoreV1().Pods(harness.SystemNamespace).List(t.Context(),
+		metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=trainjob-history"})
+	if err != nil || len(pods.Items) != 1 {
+		t.Fatalf("got the pods %v (error: %v), want one", pods, err)
+	}
+	return &pods.Items[0]
+}
+
 // killHistoryServer kills the server, which leaves its write-ahead log behind, and waits until the kubelet has noticed.
 func killHistoryServer(t *testing.T, ready bool) {
 	t.Helper()
-	getPod := func() *corev1.Pod {
-		pods, err := env.Core.CoreV1().Pods(harness.SystemNamespace).List(t.Context(),
-			metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=trainjob-history"})
-		if err != nil || len(pods.Items) != 1 {
-			t.Fatalf("got the pods %v (error: %v), want one", pods, err)
-		}
-		return &pods.Items[0]
-	}
-
-	if !killProcess(t, getPod(), "/trainjob-history") {
+	if !killProcess(t, getHistoryPod(t), "/trainjob-history") {
 		t.Fatal("the history server is not running")
 	}
 	harness.Eventually(t, defaultTimeout, func() string {
-		if status := getPod().Status.ContainerStatuses[0]; status.RestartCount == 0 || status.Ready != ready {
+		if status := getHistoryPod(t).Status.ContainerStatuses[0]; status.RestartCount == 0 || status.Ready != ready {
 			return fmt.Sprintf("got %+v, want a restarted container with ready=%t", status, ready)
 		}
 		return ""
@@ -145,11 +157,7 @@ func killHistoryServer(t *testing.T, ready bool) {
 func TestHistoryServer(t *testing.T) {
 	t.Parallel()
 	admin := env.NewShell(t)
-	t.Cleanup(func() {
-		if out, err := env.TryKubectl(context.Background(), "delete", "-k", filepath.Join(harness.SourceDir(), "artifacts", "history")); err != nil {
-			t.Errorf("failed to delete the history server: %v\n%s", err, out)
-		}
-	})
+	t.Cleanup(func() { deleteHistoryServer(t) })
 	disk := installHistoryServer(t, admin)
 
 	var uid types.UID
@@ -177,4 +185,81 @@ func TestHistoryServer(t *testing.T) {
 		}).
 		then("a restore of the previous backup brings the TrainJob back", func(*scenario) { restoreHistory(t, admin, "", uid) }).
 		then("the same commands work with PostgreSQL", func(*scenario) { testHistoryInPostgreSQL(t, admin, disk, uid) })
+}
+
+// TestRestartOfNodeCutsOffBackup runs serially, because it stops a node.
+func TestRestartOfNodeCutsOffBackup(t *testing.T) {
+	skipIfShort(t)
+	admin := env.NewShell(t)
+	t.Cleanup(func() { deleteHistoryServer(t) })
+	addLargeRecords(t, filepath.Join(installHistoryServer(t, admin), "history.db"))
+
+	for _, page := range []string{"admin/history.md", "../CHANGELOG.md"} {
+		dir := t.TempDir()
+		backup := fmt.Sprintf("cd %q\n", dir) + harness.Commands(t, page, "DATABASE=") + harness.Commands(t, page, backupCommand)
+
+		t.Logf("when the command of %s completes, then the backup has all records", page)
+		harness.Eventually(t, defaultTimeout, func() string { // The node may still be starting.
+			if out, err := admin.Try(t, backup); err != nil {
+				return fmt.Sprintf("%v: %s", err, out)
+			}
+			return ""
+		})
+		whole, err := os.ReadFile(filepath.Join(dir, "history.db"))
+		harness.Must(t, err)
+		database := filepath.Join(t.TempDir(), "restored.db")
+		db, err := store.Open(t.Context(), database)
+		harness.Must(t, err)
+		harness.Must(t, db.Close())
+		if n, err := store.Restore(t.Context(), database, t.TempDir(), bytes.NewReader(whole), nil); err != nil || n < largeRecords {
+			t.Errorf("restored %d records (error: %v), want at least %d", n, err, largeRecords)
+		}
+
+		t.Log("when the node stops during the transfer, then the command fails, and the previous backup remains")
+		const pause = `kubectl() {
+  { command kubectl "$@"; echo "kubectl has exited with code $?" >&2; } |
+    { head -c 100000; touch started; until [ -e stopped ]; do sleep 0.1; done; cat; }
+}
+`
+		result := make(chan error, 1)
+		go func() {
+			out, err := admin.Try(t, pause+backup)
+			t.Log(out)
+			result <- err
+		}()
+		harness.Eventually(t, defaultTimeout, func() string {
+			if _, err := os.Stat(filepath.Join(dir, "started")); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
+		node := getHistoryPod(t).Spec.NodeName
+		harness.Must(t, errors.Join(testCluster.KillNode(node), os.WriteFile(filepath.Join(dir, "stopped"), nil, 0o600)))
+		harness.Must(t, testCluster.StartNode(t.Context(), node))
+
+		if err := <-result; err == nil {
+			t.Error("the command has succeeded")
+		}
+		if kept, err := os.ReadFile(filepath.Join(dir, "history.db")); !bytes.Equal(kept, whole) {
+			t.Errorf("got a backup of %d bytes (error: %v), want the previous one of %d", len(kept), err, len(whole))
+		}
+	}
+}
+
+// largeRecords is the number of records of 1 MiB that exceed all buffers between a pod and kubectl.
+const largeRecords = 64
+
+func addLargeRecords(t *testing.T, database string) {
+	t.Helper()
+	db, err := store.Open(t.Context(), database)
+	harness.Must(t, err)
+	defer db.Close()
+
+	noise := make([]byte, 768<<10)
+	for i := range largeRecords {
+		rand.Read(noise)
+		job := builders.TrainJob(fmt.Sprint("large-", i))
+		log := history.Log{Text: base64.StdEncoding.EncodeToString(noise)}
+		harness.Must(t, db.Write(t.Context(), []history.Change{{UID: job.UID, TrainJob: job, Summary: history.NewSummary(job), Logs: []history.Log{log}}}))
+	}
 }
