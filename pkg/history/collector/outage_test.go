@@ -1,9 +1,12 @@
 package collector
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"testing"
@@ -12,6 +15,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -20,6 +24,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/results"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -37,19 +42,32 @@ type world struct {
 	pods   []*corev1.Pod
 	events []*corev1.Event
 	isGone bool
+	// attempt is added to the status if the current attempt fails.
+	attempt trainer.AttemptRecord
 
 	steady *fixture
 	flaky  *fixture
 	isDown bool
+	// onlyWatchesBreak is true if the flaky server keeps running. It receives the missed changes after each outage.
+	onlyWatchesBreak bool
+	missed           []watch.Event
 	// upSince is when the flaky server last started.
 	upSince time.Time
 	// outageRate is the probability that the flaky server stops or starts between two steps.
 	outageRate float64
 }
 
+// The server restarts in the lives of the first seeds, and only loses its watches in the others.
+const (
+	restartSeeds = 150
+	allSeeds     = 200
+)
+
 func newWorld(t *testing.T, seed uint64, steady, flaky *fixture) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), now: builders.Epoch, steady: steady.restart(), flaky: flaky.restart()}
 	w.upSince = w.now
+	w.onlyWatchesBreak = seed >= restartSeeds
+	w.flaky.openWatches(w.now)
 	w.job = builders.TrainJob(fmt.Sprintf("life-%d", seed))
 	w.job.Status.Resources = trainer.ResourcesStatus{NumNodes: new(int32(2)), GPUsPerNode: 8}
 	w.job.Status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: w.job.CreationTimestamp}
@@ -65,6 +83,8 @@ func (w *world) publish(object metav1.Object, change watch.EventType) {
 	w.steady.observe(object, change, w.now)
 	if !w.isDown {
 		w.flaky.observe(object, change, w.now)
+	} else if w.onlyWatchesBreak {
+		w.missed = append(w.missed, watch.Event{Type: change, Object: object.(runtime.Object).DeepCopyObject()})
 	}
 }
 
@@ -86,10 +106,20 @@ func (w *world) setDown(down bool) {
 	w.story = append(w.story, fmt.Sprintf("(down: %t)", down))
 	if down {
 		w.flaky.mustRecordWatched(w.upSince, w.now)
+		w.flaky.closeWatches(w.now)
 		return
 	}
 
 	w.upSince = w.now
+	if w.onlyWatchesBreak {
+		w.flaky.openWatches(w.now)
+		for _, e := range w.missed {
+			w.flaky.observe(e.Object.(metav1.Object), e.Type, w.now)
+		}
+		w.missed = nil
+		return
+	}
+
 	w.flaky = w.flaky.restart()
 	w.flaky.clock.SetTime(w.now)
 	if !w.isGone {
@@ -137,7 +167,12 @@ func (w *world) startPods() {
 		w.event(trainjob.EventJobSetCreated)
 	}
 
-	for index := range 2 {
+	w.addPods()
+}
+
+// addPods starts pods until there are as many as the status has.
+func (w *world) addPods() {
+	for index := len(w.pods); index < int(*w.job.Status.Resources.NumNodes); index++ {
 		pod := builders.Pod(w.jobSet, fmt.Sprintf("%s-%d", w.job.Name, w.version))
 		pod.CreationTimestamp = *w.stamp()
 		pod.Labels[batchv1.JobCompletionIndexAnnotation] = strconv.Itoa(index)
@@ -181,6 +216,7 @@ func (w *world) deleteJobSet() {
 
 func (w *world) start() {
 	w.setState(trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+	w.attempt = trainer.AttemptRecord{Attempt: w.job.Status.Restarts + 1, StartTime: *w.stamp(), Reason: "Error"}
 	w.startPods()
 	w.wait()
 	if w.random.IntN(4) == 0 {
@@ -191,6 +227,28 @@ func (w *world) start() {
 		w.job.Status.FirstRunningTime = w.stamp()
 	}
 	w.setState(trainer.TrainJobRunning, trainer.ReasonPodsReady)
+	w.attempt.ReadyTime = w.stamp()
+	w.wait()
+	for range w.random.IntN(3) {
+		w.train()
+	}
+}
+
+// train reports progress, with an evaluation at times, and can add a pod.
+func (w *world) train() {
+	status := &w.job.Status
+	report := &trainer.TrainerStatus{LastUpdatedTime: *w.stamp(), ProgressPercentage: new(w.random.Int32N(100))}
+	for _, name := range []string{"loss", "eval_loss"}[:1+w.random.IntN(2)] {
+		report.Metrics = append(report.Metrics, trainer.Metric{Name: name, Value: fmt.Sprint(w.random.Float64()), Attempt: status.Restarts + 1})
+	}
+	status.TrainerStatus = results.AddReport(status.TrainerStatus, report, w.now)
+	status.LastProgressTime = w.stamp()
+	if w.random.IntN(4) == 0 {
+		*status.Resources.NumNodes++
+	}
+
+	w.publish(w.job, watch.Modified)
+	w.addPods()
 	w.wait()
 }
 
@@ -213,6 +271,8 @@ func (w *world) crash() {
 	status.LastFailure = &trainer.Failure{Reason: "Error", Attempt: status.Restarts + 1, PodName: w.pods[0].Name, FailureTime: *w.stamp()}
 	w.setState(trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 	w.wait()
+	w.attempt.EndTime = *w.stamp()
+	status.Attempts = append(status.Attempts, w.attempt)
 }
 
 func (w *world) restart() {
@@ -235,6 +295,10 @@ func (w *world) fail() {
 
 func (w *world) complete() {
 	w.exitPods()
+	if w.random.IntN(2) == 0 {
+		result := &results.Result{Metrics: []trainer.Metric{{Name: "eval_loss", Value: "0.21"}}}
+		w.job.Status.TrainerStatus = results.WithResult(w.job.Status.TrainerStatus, result, w.attempt.Attempt, *w.stamp())
+	}
 	w.setState(trainer.TrainJobComplete, "AllJobsCompleted")
 	w.event(trainjob.EventCompleted)
 }
@@ -311,16 +375,60 @@ func (w *world) record(f *fixture) *history.Record {
 // happened reports whether a span is within a span of the complete record with the same phase.
 func (w *world) happened(span timeline.Span, complete *history.Record) bool {
 	return slices.ContainsFunc(complete.Timeline(w.now).TrainJob.Spans, func(s timeline.Span) bool {
-		// Only the transition after a failure shows whether the time for which the pods stop is part of a restart.
-		isStopping := span.Phase == timeline.PhaseRestarting && s.Phase == timeline.PhaseRunning && s.End.Time.Equal(complete.Finished)
-		return (s.Phase == span.Phase || isStopping) && !span.Start.Before(&s.Start) && !s.End.Before(&span.End)
+		return s.Phase == span.Phase && !span.Start.Before(&s.Start) && !s.End.Before(&span.End)
 	})
+}
+
+// unmarkedDifferences returns the fields in which the API's response for a record differs from that for
+// the complete record, although nothing marks them. A new field must be equal until it is listed here.
+func unmarkedDifferences(t *testing.T, got, complete *history.Record) []string {
+	var gotFields, wantFields map[string]any
+	for record, fields := range map[*history.Record]*map[string]any{got: &gotFields, complete: &wantFields} {
+		record.TrainJob.ResourceVersion = "" // A deletion changes it.
+		text, err := json.Marshal(record)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := json.Unmarshal(text, fields); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	// The objects of a finished TrainJob can still be deleted during a gap, which changes none of its values.
+	hasLaterGap := !got.Finished.IsZero() && !got.Deleted.IsZero()
+	isMarked := func(field string) bool {
+		switch field {
+		case "uncertain", "incomplete", "gpuHoursUncertain", "gaps", "lastSeen": // the marks themselves
+			return true
+		case "job", "state", "reason", "message", "numNodes", "gpus", "restarts", "progress", "started", "finished", "queueSeconds", "runSeconds":
+			return got.Uncertain
+		case "runtime", "created": // Only the events remain.
+			return got.Uncertain && got.Runtime == ""
+		case "deleted", "deletionReason":
+			return got.Uncertain || got.DeletionReason == history.DeletionReasonUnknown
+		case "transitions", "progressHistory", "jobSet":
+			return got.Incomplete
+		case "pods", "events":
+			return got.Incomplete || hasLaterGap
+		case "gpuHours":
+			return got.GPUHoursUncertain
+		}
+		return false
+	}
+
+	var differences []string
+	for _, field := range slices.AppendSeq(slices.Collect(maps.Keys(gotFields)), maps.Keys(wantFields)) {
+		if !isMarked(field) && !reflect.DeepEqual(gotFields[field], wantFields[field]) {
+			differences = append(differences, fmt.Sprintf("%s: %v instead of %v", field, gotFields[field], wantFields[field]))
+		}
+	}
+	return differences
 }
 
 func TestRandomOutages(t *testing.T) {
 	steady := newFixture(t)
 	seen := map[string]int{}
-	for seed := range uint64(150) {
+	for seed := range uint64(allSeeds) {
 		w := newWorld(t, seed, steady, newFixture(t)) // The lives overlap in time, and gaps apply to a whole database.
 		eventsRemain := w.live()
 		want, got := w.record(w.steady), w.record(w.flaky)
@@ -331,7 +439,7 @@ func TestRandomOutages(t *testing.T) {
 			}
 		}
 
-		check(!want.Uncertain && !want.GPUHoursUncertain && !want.Timeline(w.now).IsIncomplete(), "a server that stayed up has gaps")
+		check(want.ObservedMark()+want.GPUHoursMark() == "", "a server that stayed up has gaps")
 		isRestart := func(s timeline.Span) bool { return s.Phase == timeline.PhaseRestarting }
 		check(slices.ContainsFunc(want.Timeline(w.now).TrainJob.Spans, isRestart) == (want.Restarts > 0), "the timeline disagrees on restarts")
 		if got == nil {
@@ -339,8 +447,17 @@ func TestRandomOutages(t *testing.T) {
 			continue
 		}
 
-		isExact := got.QueueSeconds == want.QueueSeconds && got.RunSeconds == want.RunSeconds && got.Restarts == want.Restarts
-		check(isExact || got.Uncertain, "got unmarked %+v, want %+v", got.Summary, want.Summary)
+		differences := unmarkedDifferences(t, got, want)
+		check(len(differences) == 0, "got unmarked values: %q", differences)
+		check(got.Mark() == "" || w.isGone, "the summary is marked, although the status confirms it")
+		gotMetrics := got.LastMetrics()
+		for name, metric := range want.LastMetrics() {
+			check(gotMetrics[name] == metric || got.MetricMark(name) != "", "got %s %+v, want %+v", name, gotMetrics[name], metric)
+			check(got.MetricMark(name) == "" || got.Uncertain, "%s is marked, although the status has it", name)
+			seen[fmt.Sprintf("other metric: %t", gotMetrics[name].Value != metric.Value)]++
+		}
+
+		check(got.QueueSeconds <= want.QueueSeconds, "got %d seconds of queue time, want at most %d", got.QueueSeconds, want.QueueSeconds)
 		check(got.Restarts <= want.Restarts, "got %d restarts, want at most %d", got.Restarts, want.Restarts)
 		check(got.RunSeconds <= want.RunSeconds, "got %d seconds of run time, want at most %d", got.RunSeconds, want.RunSeconds)
 		missing := want.GPUHours - got.GPUHours
@@ -348,6 +465,10 @@ func TestRandomOutages(t *testing.T) {
 			got.GPUHours, want.GPUHours)
 		for _, span := range got.Timeline(w.now).TrainJob.Spans {
 			check(span.Phase == timeline.PhaseUnobserved || w.happened(span, want), "the span %+v is invented", span)
+			isWhole := slices.ContainsFunc(want.Timeline(w.now).TrainJob.Spans, func(s timeline.Span) bool {
+				return s.Start.Equal(&span.Start) && s.End.Equal(&span.End)
+			})
+			check(isWhole || got.ObservedMark() != "", "the span %+v is incomplete, but not marked", span)
 		}
 
 		hasEvidence := eventsRemain && !want.Finished.IsZero()
@@ -356,12 +477,14 @@ func TestRandomOutages(t *testing.T) {
 		check(!hasEvidence || got.Finished.Equal(want.Finished), "got finish time %v, want %v", got.Finished, want.Finished)
 
 		seen[fmt.Sprintf("%s, uncertain: %t", got.State, got.Uncertain)]++
+		seen[fmt.Sprintf("other size: %t", got.Nodes != want.Nodes && got.Runtime != "")]++
 		seen[fmt.Sprintf("only events: %t", got.Runtime == "")]++
 		seen[fmt.Sprintf("other GPU-hours: %t", math.Abs(got.GPUHours-want.GPUHours) > 1e-6)]++
 	}
 
 	for _, kind := range []string{
 		"Complete, uncertain: true", "Failed, uncertain: true", "Unknown, uncertain: true", "only events: true", "other GPU-hours: true",
+		"Deleted, uncertain: true", "other metric: true", "other size: true",
 	} {
 		if seen[kind] == 0 {
 			t.Errorf("no life ended with %q: %v", kind, seen)

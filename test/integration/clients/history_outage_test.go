@@ -233,6 +233,8 @@ func TestHistoryLosesTheAPIServer(t *testing.T) {
 	user := viewerToken(t, namespace)
 	env.NewRuntime(t, namespace, harness.WithHeldPods(harness.WithBackoffLimit(builders.TorchSpec(), 0)))
 	job := env.NewTrainJob(t, namespace, "a")
+	env.NewTrainJob(t, namespace, "deleted")
+	server.waitForRecord(t, user, namespace, "deleted", hasRunningPods)
 	server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
 		if r.RunSeconds < 4 || len(r.Gaps) > 0 {
 			return fmt.Sprintf("got a run time of %d seconds and gaps %v, want 4 seconds without a gap", r.RunSeconds, r.Gaps)
@@ -243,6 +245,7 @@ func TestHistoryLosesTheAPIServer(t *testing.T) {
 	isBroken.Store(true)
 	proxy.CloseConnections()
 	broken := time.Now()
+	env.DeleteTrainJob(t, namespace, "deleted")
 	env.ExitPod(t, env.WaitForPods(t, namespace, "a", 2)[0], 7)
 	r := server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {
 		if r.StaleSince.IsZero() {
@@ -265,5 +268,12 @@ func TestHistoryLosesTheAPIServer(t *testing.T) {
 	})
 	if r.Uncertain || r.Gaps[0].Start.Sub(broken).Abs() > 5*time.Second {
 		t.Errorf("got %+v with gaps %v, want the exact times from the status, and a gap from %v", r.Summary, r.Gaps, broken)
+	}
+
+	r = server.waitForRecord(t, user, namespace, "deleted", func(r *history.Record) string {
+		return findMissing(fmt.Sprintf("deleted: %t", !r.Deleted.IsZero()), "deleted: true")
+	})
+	if !r.Uncertain || r.RunSeconds > r.Gaps[0].Start.Unix()-r.Created.Unix() {
+		t.Errorf("got %+v with gaps %v, want a marked run time that ends at the gap", r.Summary, r.Gaps)
 	}
 }
