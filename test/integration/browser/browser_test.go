@@ -34,6 +34,7 @@ var pages = map[string]string{
 	"diverged":      "/jobs/conformer-uid",
 	"diff-diverged": "/diff?job=conformer-uid&job=whisper-small-uid",
 	"unknown":       "/jobs/detr-ablation-uid",
+	"diff-unknown":  "/diff?job=detr-ablation-uid&job=conformer-uid",
 	"invalid":       "/?labelSelector=owner:ana",
 	"nowhere":       "/nowhere",
 	"deleted":       "/jobs/whisper-small-uid",
@@ -354,6 +355,7 @@ func TestGapPages(t *testing.T) {
 	// The warning appears on a page that is already open.
 	runActions(t, ctx, chromedp.WaitVisible(chromedp.CSS("#stale p")), chromedp.WaitVisible(chromedp.CSS("#gaps")))
 	expectTexts(t, ctx, ".overall rect:last-of-type", "Unobserved for 5m")
+	expectTexts(t, ctx, "#metrics p.muted", history.MarkExplanation)
 	checkPage(t, ctx, "stale-job")
 
 	runActions(t, ctx, chromedp.Navigate(baseURL))
