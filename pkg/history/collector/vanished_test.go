@@ -322,7 +322,8 @@ func TestDeletionAfterTheWatchContinues(t *testing.T) {
 			job, _ := startRunningJob(f)
 			f.openWatches(builders.Time(10))
 			f.closeWatches(builders.Time(60))
-			if f.clock.SetTime(builders.Time(tc.reopened)); tc.isListed {
+			f.clock.SetTime(builders.Time(tc.reopened))
+			if tc.isListed {
 				f.watches.onList(trainJobsResource)
 			}
 			f.openWatches(builders.Time(tc.reopened))

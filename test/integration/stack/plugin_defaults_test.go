@@ -230,6 +230,23 @@ func TestPluginRunCredentialsInCommand(t *testing.T) {
 	}
 }
 
+// The test is not parallel, because it sets an environment variable.
+func TestPluginRunRecognizesCredentialOfEnvironment(t *testing.T) {
+	const key = "3f9a0c71d2e84b56a7c13f9a0c71d2e84b56a7c1"
+	t.Setenv("WANDB_API_KEY", key)
+	p := newProject(t)
+
+	const masked = "train.py --use_wandb (masked) --checkpoint_key teacher\n"
+	p.run(t, "--detach --name=a -e LOGGER=wandb,"+key+" -- train.py --use_wandb "+key+" --checkpoint_key teacher").ExpectExit(0, masked)
+	p.Start(t, "status", "a").ExpectExit(0, masked)
+	p.expectCredentials(t, "a", map[string]string{"LOGGER": "wandb," + key, "TRAINJOB_ARGUMENT_1": key})
+
+	env.WaitForPods(t, p.Namespace, "a", 1)
+	if visible := env.Kubectl(t, "-n", p.Namespace, "get", "trainjobs,jobsets,pods", "-o", "yaml"); strings.Contains(visible, key) {
+		t.Errorf("the key is outside of the Secret:\n%s", visible)
+	}
+}
+
 // The test is not parallel, because it sets environment variables.
 func TestPluginRunCopiesSettingsOfController(t *testing.T) {
 	t.Setenv("TRAINJOB_WORKER_HOOK", "Disabled")
