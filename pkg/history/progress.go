@@ -62,8 +62,22 @@ type MetricValue struct {
 	// Value is the text that was reported, such as "0.25" or "nan".
 	Value string
 	Time  time.Time
+	// Mark is the result of Record.MetricMark.
+	Mark string
+	// Caveat is the result of results.Caveat. A marked value has none, because a later report can be missing.
+	Caveat string
+	// IsResult is true if the value is from the result of training, and not from a progress report.
+	IsResult bool
 	// DivergedTime is the time since which every value has been NaN or infinite. It is zero if Value is neither.
 	DivergedTime time.Time
+}
+
+// String returns the value with its mark or caveat, as in "~0.25" or "0.25 (in attempt 1)".
+func (v MetricValue) String() string {
+	if v.Caveat != "" {
+		return v.Value + " (" + v.Caveat + ")"
+	}
+	return v.Mark + v.Value
 }
 
 // LastMetrics returns the last value of each metric by name, even if later reports omit the metric.
@@ -82,12 +96,19 @@ func (r *Record) LastMetrics() map[string]MetricValue {
 			add(name, text, point.Time)
 		}
 	}
-	if r.TrainJob != nil {
-		for _, metric := range results.Metrics(r.TrainJob.Status.TrainerStatus) {
-			if results.IsResult(metric) { // It has no point until the TrainJob has finished.
-				add(metric.Name, metric.Value, metric.ReportTime.Time)
-			}
+
+	for _, metric := range r.Metrics() {
+		if last[metric.Name].Value != metric.Value { // A result has no point until the TrainJob has finished.
+			add(metric.Name, metric.Value, metric.ReportTime.Time)
 		}
+
+		value := last[metric.Name]
+		value.Mark = r.MetricMark(metric.Name)
+		value.IsResult = results.IsResult(metric)
+		if value.Mark == "" {
+			value.Caveat = results.Caveat(metric, r.State, r.Restarts)
+		}
+		last[metric.Name] = value
 	}
 
 	return last

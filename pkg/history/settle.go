@@ -2,7 +2,6 @@ package history
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/trainjob/controller/pkg/history/timeline"
@@ -13,8 +12,12 @@ import (
 
 // EndedUnobserved reports whether the TrainJob disappeared before its final status was observed.
 func (r *Record) EndedUnobserved() bool {
-	deletionWasObserved := r.DeletionReason == DeletionReasonRequested
-	return r.Uncertain && r.DeletionReason != DeletionReasonNone && !deletionWasObserved && !trainjob.IsFinished(r.TrainJob)
+	return r.lacksEndTime() && r.DeletionReason != DeletionReasonRequested
+}
+
+// lacksEndTime reports whether an unfinished TrainJob is gone, and it is uncertain until when it was active.
+func (r *Record) lacksEndTime() bool {
+	return r.Uncertain && r.DeletionReason != DeletionReasonNone && !trainjob.IsFinished(r.TrainJob)
 }
 
 // Settle updates the summary from the events and transitions. It is idempotent.
@@ -25,7 +28,7 @@ func (r *Record) Settle() {
 	if r.EndedUnobserved() {
 		observed := NewSummary(r.TrainJob)
 		observed.AdvanceTo(r.LastUpdateTime)
-		r.Restarts = observed.Restarts
+		r.Restarts = max(r.Restarts, observed.Restarts) // An earlier version also counted the events of restarts.
 		r.QueueSeconds = observed.QueueSeconds
 		r.RunSeconds = observed.RunSeconds
 
@@ -50,19 +53,15 @@ func (r *Record) Settle() {
 	}
 }
 
-// AdvanceTo updates the queue time, the run time and the GPU-hours to their values at the given time.
+// AdvanceTo updates the queue time, the run time and the GPU-hours to their values at the given time,
+// and decides which values are marked.
 func (r *Record) AdvanceTo(now time.Time) {
 	r.Summary.AdvanceTo(now)
-	if r.EndedUnobserved() {
+	if r.lacksEndTime() {
 		r.LastSeen = r.EndTime(now)
 	}
 
-	// Pods can come and go during any gap, as when an elastic TrainJob scales up and down again.
 	t := r.Timeline(now)
-	droppedPods := len(r.Pods) >= MaxObjects || slices.Contains(r.Pruned, "pods")
-	lacksPods := droppedPods || slices.ContainsFunc(t.Attempts, func(a timeline.Attempt) bool { return len(a.Rows) == 0 })
-	isIncomplete := r.Uncertain || len(r.Gaps) > 0 || lacksPods || t.IsIncomplete()
-	mayHaveGPUs := r.TrainJob.Status.Resources.GPUsPerNode > 0 || r.Runtime == "" // Only a placeholder has no runtime.
 	r.GPUHours = t.GPUHours
-	r.GPUHoursUncertain = mayHaveGPUs && isIncomplete
+	r.setMarks(t)
 }

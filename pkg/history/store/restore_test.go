@@ -296,7 +296,7 @@ func TestRestoreInventsNoTimeAfterTheBackup(t *testing.T) {
 		must(t, s.RecordWatched(t.Context(), now.Add(-time.Minute), now))
 		_, err := restore(t, database, mustBackUp(t, from), nil)
 		must(t, err)
-		_, err = s.MarkMissing(t.Context(), sets.New[types.UID]("exists-uid"), now)
+		_, err = s.MarkVanished(t.Context(), sets.New[types.UID]("exists-uid"), now)
 		must(t, err)
 
 		for uid, hours := range map[types.UID]int64{"gone-uid": 1, "exists-uid": 25} {
@@ -304,6 +304,36 @@ func TestRestoreInventsNoTimeAfterTheBackup(t *testing.T) {
 			r.AdvanceTo(now)
 			if r.RunSeconds != hours*3600 || r.GPUHours != float64(hours) {
 				t.Errorf("%s has run for %d seconds and %v GPU-hours, want %d hours", uid, r.RunSeconds, r.GPUHours, hours)
+			}
+		}
+	})
+}
+
+func TestRestoreMergesProgressPoints(t *testing.T) {
+	withPoints := func(points ...history.ProgressPoint) history.Change {
+		return newChange("a", 1, func(c *history.Change) { c.ProgressHistory = points })
+	}
+	point := func(second int, metrics map[string]string) history.ProgressPoint {
+		return history.ProgressPoint{Time: builders.Time(second), Percentage: new(int32(100)), Metrics: metrics}
+	}
+	report := point(10, map[string]string{"accuracy": "0.8"})
+	backup, _ := backupOf(t, withPoints(report, point(20, map[string]string{"accuracy": "earlier", "loss": "1"})))
+
+	forEachDatabase(t, func(t *testing.T, database string) {
+		// In the status that the new server has read, the result has replaced the value of the report.
+		s := openStore(t, database)
+		change := withPoints(point(10, nil), point(20, map[string]string{"accuracy": "0.75"}))
+		mustWrite(t, s, change)
+
+		for range 2 {
+			_, err := restore(t, database, backup, nil)
+			must(t, err)
+			record, err := s.Record(t.Context(), change.UID)
+			must(t, err)
+
+			want := []history.ProgressPoint{report, point(20, map[string]string{"accuracy": "0.75", "loss": "1"})}
+			if diff := cmp.Diff(want, record.ProgressHistory); diff != "" {
+				t.Errorf("unexpected points (-want +got):\n%s", diff)
 			}
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
@@ -43,8 +44,13 @@ type line struct {
 	Last string
 	Min  string
 	Max  string
-	// Path is the SVG path data of the curve. It has gaps where training was restarted or suspended,
-	// and where the value is not finite.
+	// LastMark precedes Last, and ObservedMark precedes Min, Max and FirstNonFinite.
+	LastMark     string
+	ObservedMark string
+	// Caveat follows Last.
+	Caveat string
+	// Path is the SVG path data of the curve. It breaks where training was restarted or suspended, where
+	// the server was not watching, and where the value is not finite.
 	Path  string
 	LastX float64
 	LastY float64
@@ -64,26 +70,32 @@ type tick struct {
 type chartSet struct {
 	Shown     []chart
 	Collapsed []chart
-	// Omitted lists the metrics that have no chart, because they are not numbers or exceed maxCharts.
-	Omitted []string
+	// Listed names the results, and the metrics that have no chart, because they have no curve or exceed maxCharts.
+	Listed []string
 }
 
-// buildCharts returns a chart for each numeric metric in the order of metricNames, followed by a
-// chart of the progress percentage.
+// buildCharts returns a chart for each metric that has several numbers, in the order of metricNames,
+// followed by a chart of the progress percentage.
 func buildCharts(runs ...plottedRun) chartSet {
 	var set chartSet
 	var all []chart
 	for _, name := range metricNames(runs...) {
-		isNumeric := slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.series[name]) > 0 })
-		if !isNumeric || len(all) == maxCharts {
-			set.Omitted = append(set.Omitted, name)
+		hasChart := len(all) < maxCharts && slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.series[name]) > 1 })
+		if !hasChart || runs[0].last[name].IsResult { // A chart rounds its values.
+			set.Listed = append(set.Listed, name)
+		}
+		if !hasChart {
 			continue
 		}
-		all = append(all, newChart(name, runs, func(run plottedRun) []sample { return run.series[name] }))
+		all = append(all, newChart(name, runs, func(run plottedRun) ([]sample, history.MetricValue) {
+			return run.series[name], run.last[name]
+		}))
 	}
 
-	if slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.progress) > 0 }) {
-		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) []sample { return run.progress }))
+	if slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.progress) > 1 }) {
+		all = append(all, newChart("Progress (%)", runs, func(run plottedRun) ([]sample, history.MetricValue) {
+			return run.progress, history.MetricValue{Mark: run.record.Mark()}
+		}))
 	}
 
 	set.Shown = all[:min(len(all), shownCharts)]
@@ -91,13 +103,14 @@ func buildCharts(runs ...plottedRun) chartSet {
 	return set
 }
 
-// newChart plots the samples of each run on common axes.
-func newChart(name string, runs []plottedRun, getSamples func(plottedRun) []sample) chart {
+// newChart plots the samples of each run on common axes. getSamples also describes the last one.
+func newChart(name string, runs []plottedRun, getSamples func(plottedRun) ([]sample, history.MetricValue)) chart {
 	var all []sample
 	var limit float64
 	for _, run := range runs {
-		all = append(all, getSamples(run)...)
-		limit = max(limit, outlierFactor*typicalSize(name, getSamples(run)))
+		samples, _ := getSamples(run)
+		all = append(all, samples...)
+		limit = max(limit, outlierFactor*typicalSize(name, samples))
 	}
 
 	// A diverging run would otherwise flatten everything before it, and the run that it is compared with.
@@ -120,7 +133,11 @@ func newChart(name string, runs []plottedRun, getSamples func(plottedRun) []samp
 	}
 
 	for _, run := range runs {
-		c.Lines = append(c.Lines, newLine(run, getSamples(run), y))
+		samples, last := getSamples(run)
+		l := newLine(run, samples, y)
+		l.LastMark = last.Mark
+		l.Caveat = last.Caveat
+		c.Lines = append(c.Lines, l)
 	}
 
 	// With two runs, a mark would not show whose failure it is.
@@ -176,7 +193,7 @@ func valueRange(samples []sample) (low, high float64, found bool) {
 
 // newLine draws samples, which must be sorted by time. y maps a value to its position.
 func newLine(run plottedRun, samples []sample, y func(value float64) float64) line {
-	l := line{Run: run.letter}
+	l := line{Run: run.letter, ObservedMark: run.record.ObservedMark()}
 	if len(samples) == 0 {
 		return l
 	}
@@ -191,8 +208,19 @@ func newLine(run plottedRun, samples []sample, y func(value float64) float64) li
 
 	var path strings.Builder
 	spans := run.timeline.TrainJob.Spans
+	gaps := run.record.Gaps
 	interrupted := true
+	var previous time.Time
 	for _, s := range samples {
+		// After a gap, the status provides one report from within it, so a gap can break the curve twice.
+		for len(gaps) > 0 && !gaps[0].End.After(previous) {
+			gaps = gaps[1:]
+		}
+		if len(gaps) > 0 && gaps[0].Start.Before(s.at) {
+			interrupted = true
+		}
+		previous = s.at
+
 		for ; len(spans) > 0 && spans[0].Start.Time.Before(s.at); spans = spans[1:] {
 			training := spans[0].Phase == timeline.PhaseRunning || spans[0].Phase == timeline.PhaseStalled
 			interrupted = interrupted || !training

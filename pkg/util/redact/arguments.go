@@ -16,43 +16,65 @@ var (
 	referenceRegexp = regexp.MustCompile(`^\$\([A-Z_][A-Z0-9_]*\)$`)
 )
 
-// MaskArguments returns a copy of a command line with its secrets masked. No shell splits an argument,
-// so a value extends to its end, whatever characters it has. Only the inline script of a shell is
-// masked as text. MaskArguments is idempotent.
+// MaskArguments returns a copy of a command line in which what FindInArguments finds is masked. It is idempotent.
 func MaskArguments(args []string) []string {
-	script := shell.ScriptIndex(args)
 	masked := make([]string, len(args))
-	for i, arg := range args {
-		followsFlag := i > 0 && flagRegexp.MatchString(args[i-1]) && !strings.HasPrefix(arg, "--")
-		switch {
-		case i > 0 && i == script:
-			masked[i] = MaskSecrets(arg)
-		case followsFlag && isSecretArgument(args[i-1], arg):
-			masked[i] = MaskedValue
-		default:
-			masked[i] = maskArgument(arg)
-		}
+	for i, spans := range FindInArguments(args) {
+		masked[i] = Mask(args[i], spans)
 	}
 
 	return masked
 }
 
-func maskArgument(arg string) string {
+// FindInArguments returns the positions of the secrets in each argument of a command line. No shell
+// splits an argument, so a value extends to its end, whatever characters it has. Only the inline script
+// of a shell is searched as text.
+func FindInArguments(args []string) [][]Span {
+	script := shell.ScriptIndex(args)
+	spans := make([][]Span, len(args))
+	for i, arg := range args {
+		followsFlag := i > 0 && flagRegexp.MatchString(args[i-1]) && !strings.HasPrefix(arg, "--")
+		switch {
+		case i > 0 && i == script:
+			spans[i] = FindInScript(arg)
+		case followsFlag && isSecretArgument(args[i-1], arg) && !isOrdinaryOption(args[i-1], arg):
+			spans[i] = []Span{{End: len(arg)}}
+		default:
+			// The first argument of a container can continue the command of its image.
+			before := "command "
+			if i > 0 {
+				before = args[i-1][max(len(args[i-1])-maxLookaheadBytes, 0):] + " "
+			}
+			spans[i] = findInArgument(arg, before)
+		}
+	}
+
+	return spans
+}
+
+// findInArgument returns the positions of the secrets in an argument. before is the command line that precedes it.
+func findInArgument(arg, before string) []Span {
 	// An assignment can contain another one, as in --env=HF_TOKEN=VALUE.
-	value := arg
+	start := 0
 	for range 2 {
-		match := assignmentRegexp.FindStringSubmatch(value)
+		match := assignmentRegexp.FindStringSubmatch(arg[start:])
 		if match == nil {
 			break
 		}
 
-		value = value[len(match[0]):]
-		if isSecretArgument(match[1], value) {
-			return MaskSecrets(strings.TrimSuffix(arg, value)) + MaskedValue
+		name := match[1]
+		start += len(match[0])
+		switch value := arg[start:]; {
+		case !isSecretArgument(name, value):
+			before = arg[:start]
+		case isOption(name, before) && isOrdinaryOption(name, value):
+			return findFormats(arg)
+		default:
+			return Merge(findFormats(arg[:start]), []Span{{Start: start, End: len(arg)}})
 		}
 	}
 
-	return MaskSecrets(arg)
+	return FindSecrets(arg)
 }
 
 func isSecretArgument(name, value string) bool {
