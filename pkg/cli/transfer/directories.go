@@ -32,6 +32,8 @@ type DirectoryRun struct {
 	Alive bool `json:"alive"`
 	// Unfinished lists the other pods that have started, and have not succeeded.
 	Unfinished []string `json:"unfinished"`
+	// LoggedPods is the number of pods that have a log beside the record.
+	LoggedPods int32 `json:"loggedPods"`
 
 	// Error is set instead of a run if Directory cannot be read. IsWorkdir is then true if it has runs.
 	Error     string `json:"error"`

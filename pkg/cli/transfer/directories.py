@@ -29,6 +29,7 @@ def describe_runs(directory: pathlib.Path, name: str) -> Iterator[dict[str, Any]
             "modified": content.modified,
             "alive": content.end() > max(content.modified, time.time()),
             "unfinished": entry.unfinished,
+            "loggedPods": entry.logged_pods,
             "problem": content.problem,
             "record": json.dumps(content.values),  # As text, so that a value such as NaN invalidates only this record.
         }

@@ -19,6 +19,8 @@ import (
 const (
 	// stateUnfinished is that of a run that was stopped, or in which a pod has not succeeded.
 	stateUnfinished trainer.TrainJobState = "Unfinished"
+	// stateUnconfirmed means that pod 0 has succeeded, and nothing shows that all other pods have started.
+	stateUnconfirmed trainer.TrainJobState = "Unconfirmed"
 	// stateOverlapped means that the files can be those of several runs.
 	stateOverlapped trainer.TrainJobState = "Overlapped"
 	// stateDamaged means that the record of the newest run, or the directory, cannot be read.
@@ -139,6 +141,9 @@ func (r *run) outcome() (state trainer.TrainJobState, message string) {
 		// Pod 0 waits for the pods that train with it. Any other one was removed or lost on the way.
 	case len(r.Unfinished) > 0:
 		return stateUnfinished, "not all pods have succeeded: " + abbreviate(r.Unfinished)
+	case r.LoggedPods > 0 && r.LoggedPods < r.record.Nodes:
+		// A pod that never starts leaves no marker. Without any log, a user has deleted them to free space.
+		return stateUnconfirmed, fmt.Sprintf("only %d of %d pods have a log, so the others may not have started", r.LoggedPods, r.record.Nodes)
 	}
 
 	return trainer.TrainJobComplete, ""

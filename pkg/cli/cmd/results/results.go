@@ -230,7 +230,7 @@ func newRow(claim string, d directory, differences []string) describe.Run[item] 
 		for name, value := range newest.record.Metrics {
 			row.Metrics[name] = string(value)
 		}
-	case stateDamaged, stateOverlapped:
+	case stateDamaged, stateOverlapped, stateUnconfirmed:
 		row.Unrankable = message
 		fallthrough
 	default:

@@ -137,6 +137,15 @@ func TestBestDirectory(t *testing.T) {
 		}
 	}
 
+	withLogs := func(changes fields, logs ...string) func(claim) {
+		return func(c claim) {
+			c.add("a", "a", 0, 0.1, changes)
+			for _, log := range logs {
+				c.write("a/trainjob-logs/a/"+log+".log", "", atMinute(0))
+			}
+		}
+	}
+
 	for name, tc := range map[string]struct {
 		setup func(claim)
 		// wantRow is in the table, wantBest is the first name, and wantErr replaces the names.
@@ -192,6 +201,19 @@ func TestBestDirectory(t *testing.T) {
 		},
 		"another pod has not succeeded": {setup: withMarker(nil), wantRow: "Unfinished - - not all pods have succeeded: pod-1", wantBest: loses},
 		"an elastic pod was removed":    {setup: withMarker(fields{"elastic": true}), wantRow: "a a Complete 0.1", wantBest: wins},
+		"a pod has never started": {
+			setup:   withLogs(fields{"nodes": 2}, "pod-0-attempt-001", "pod-0-attempt-002"),
+			wantRow: "a a Unconfirmed", wantErr: "a: only 1 of 2 pods have a log",
+		},
+		"an elastic pod has never started": {
+			setup:   withLogs(fields{"nodes": 2, "elastic": true}, "pod-0-attempt-001"),
+			wantRow: "a a Complete 0.1", wantBest: wins,
+		},
+		"the pods of two Jobs have started": {
+			setup:   withLogs(fields{"nodes": 2}, "pod-0-0-attempt-001", "pod-1-0-attempt-001"),
+			wantRow: "a a Complete 0.1", wantBest: wins,
+		},
+		"the logs were deleted": {setup: withLogs(fields{"nodes": 2}), wantRow: "a a Complete 0.1", wantBest: wins},
 		"the last runs overlapped": {
 			setup: func(c claim) {
 				c.add("a", "first", 0, 0.1, nil)

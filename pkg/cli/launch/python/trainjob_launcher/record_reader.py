@@ -20,6 +20,7 @@ MAX_FILE_BYTES = 1 << 20
 GONE_SECONDS = 30
 RECORD_NAME = re.compile(r"run-(.+)\.json")
 MARKER_NAME = re.compile(r"(run-.+\.json)\.(pod-.+)-unfinished")
+LOG_NAME = re.compile(r"(pod-.+)-attempt-\d+\.log")
 
 
 class Entry(NamedTuple):
@@ -30,6 +31,8 @@ class Entry(NamedTuple):
     path: pathlib.Path
     # The pods other than pod 0 that have started, and have not succeeded.
     unfinished: list[str]
+    # The number of pods that have a log. Each one that starts writes a line.
+    logged_pods: int
 
 
 class Content(NamedTuple):
@@ -73,8 +76,9 @@ def find(directory: pathlib.Path, name: str = "") -> Iterator[Entry]:
         unfinished: dict[str, list[str]] = {}
         for marker in filter(None, map(MARKER_NAME.fullmatch, files)):
             unfinished.setdefault(marker[1], []).append(marker[2])
+        logged = {log[1] for log in filter(None, map(LOG_NAME.fullmatch, files))}
         for record in filter(None, map(RECORD_NAME.fullmatch, files)):
-            yield Entry(job, record[1], get_path(directory, job, record[1]), unfinished.get(record[0], []))
+            yield Entry(job, record[1], get_path(directory, job, record[1]), unfinished.get(record[0], []), len(logged))
 
 
 def find_starts(directory: pathlib.Path) -> dict[str, float]:
