@@ -110,7 +110,8 @@ func (d directory) outcome() (state trainer.TrainJobState, message string) {
 	newest := d.newest()
 	var overlapping []string
 	for _, r := range d.runs[:len(d.runs)-1] {
-		if r.end.After(newest.start) {
+		// A running pod touches its record only every few seconds, so a short run can pass for the later one.
+		if r.Alive || r.end.After(newest.start) {
 			overlapping = append(overlapping, cmp.Or(r.Name, "a run without a record"))
 		}
 	}

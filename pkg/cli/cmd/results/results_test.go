@@ -221,6 +221,15 @@ func TestBestDirectory(t *testing.T) {
 			},
 			wantRow: "a second Overlapped", wantErr: "a: second overlapped with first",
 		},
+		"an earlier run is still running": {
+			setup: func(c claim) {
+				const tomorrow = 48 * 60
+				c.add("a", "first", 0, 0.1, endedWith(0, fields{}))
+				must(c.t, os.Chtimes(filepath.Join(c.root, recordPath("a", "first")), time.Time{}, atMinute(tomorrow)))
+				c.add("a", "second", tomorrow, 0.2, nil)
+			},
+			wantRow: "a second Overlapped", wantErr: "a: second overlapped with first",
+		},
 		"only earlier runs overlapped": {
 			setup: func(c claim) {
 				continued(nil)(c)
