@@ -197,11 +197,11 @@ func (o *resultsOptions) selectDirectories(top *launch.Workdir, runs []transfer.
 	all := groupByDirectory(runs)
 	var selected []directory
 	for _, d := range all {
-		if !d.matches(selector) {
-			continue
+		if d.matches(selector) {
+			selected = append(selected, d)
 		}
 
-		selected = append(selected, d)
+		// A directory can fail to match only because its labels were in the damaged record.
 		for _, r := range d.runs {
 			if r.Problem != "" && describeProblem(&r) != d.describeDamage() {
 				warn(describeProblem(&r))

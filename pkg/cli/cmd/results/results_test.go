@@ -319,6 +319,17 @@ func TestSearch(t *testing.T) {
 	}
 }
 
+func TestDamagedRecordHidesLabel(t *testing.T) {
+	c := newClaim(t)
+	c.add("other", "other", 0, 1, nil)
+	c.write(recordPath("a", "first"), "{", atMinute(0))
+	c.add("a", "second", 20, 0.1, fields{"labels": nil})
+
+	if _, warnings, err := c.run(".", "-l sweep=lr -o name"); err != nil || !strings.Contains(warnings, "run-first.json is damaged") {
+		t.Errorf("got the warnings %q and error %v, want a warning about the first record", warnings, err)
+	}
+}
+
 func TestOverlapFailsWithoutMetric(t *testing.T) {
 	c := newClaim(t)
 	c.add("a", "first", 0, 1, nil)
