@@ -10,6 +10,7 @@ import (
 	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/cli/transfer"
 	trainjobresults "github.com/trainjob/controller/pkg/trainjob/results"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 // record is what the launcher has stored about a run. docs/reference/results.md specifies it. Every key
@@ -71,6 +72,11 @@ func newRun(listed transfer.DirectoryRun) run {
 			r.Problem = err.Error()
 			r.record = record{}
 		}
+	}
+
+	// The worker hook does not mask the summary of a crash, which can quote a URL with a token.
+	for i := range r.record.Attempts {
+		r.record.Attempts[i].Error = redact.Sanitize(r.record.Attempts[i].Error)
 	}
 
 	// A copy of a directory can have other modification times, so they only stand in for what is not recorded.

@@ -330,6 +330,17 @@ func TestDamagedRecordHidesLabel(t *testing.T) {
 	}
 }
 
+func TestCrashIsMasked(t *testing.T) {
+	c := newClaim(t)
+	c.add("a", "a", 0, 0, endedWith(0, fields{"endTime": atMinute(1), "exitCode": 0, "error": "HTTPError: https://alice:hunter2@example.com"}))
+
+	for _, flags := range []string{"", "-o json"} {
+		if got, _, err := c.run(".", flags); err != nil || !strings.Contains(got, "HTTPError") || strings.Contains(got, "hunter2") {
+			t.Errorf("%q: got error %v, want the crash without its password:\n%s", flags, err, got)
+		}
+	}
+}
+
 func TestOverlapFailsWithoutMetric(t *testing.T) {
 	c := newClaim(t)
 	c.add("a", "first", 0, 1, nil)
