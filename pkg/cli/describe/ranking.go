@@ -67,7 +67,7 @@ func (r *Run[T]) explainMissing(metric string) string {
 	case r.Metrics[metric] != "":
 		return fmt.Sprintf("it has reported the text %q", r.Metrics[metric])
 	case r.Metrics[metric+afterRestart] != "":
-		return fmt.Sprintf("it has restarted, so it has only %s%s, which is not comparable", metric, afterRestart)
+		return fmt.Sprintf("it can have restarted, so it has only %s%s, which is not comparable", metric, afterRestart)
 	}
 
 	return r.MetricsWarning

@@ -150,6 +150,10 @@ class ResultTest(PodTest):
         self.run_with_file({"train_loss": 1}, run="d")  # It is not from transformers.
         self.assertEqual(self.reported(), ("", {"train_loss": 1}))
 
+    def test_train_loss_of_an_elastic_run(self):
+        self.run_with_file({"train_loss": 0.3, "train_runtime": 10}, elastic=True)
+        self.assertEqual(self.reported(), ("", {"train_loss_after_restart": 0.3, "train_runtime": 10}))
+
     def test_evaluation_of_an_earlier_run(self):
         evaluation = {"eval_loss": 0.5, "eval_runtime": 1.25}
         self.run_with_file(evaluation)

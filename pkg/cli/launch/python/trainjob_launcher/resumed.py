@@ -28,6 +28,10 @@ def correct(values: dict[str, float | str], directory: pathlib.Path, settings: d
 
 def has_restarted(directory: pathlib.Path, settings: dict[str, Any]) -> bool:
     """Reports whether an earlier attempt or run can have left a checkpoint."""
+    # When a pod of an elastic TrainJob is drained or added, torchrun restarts the workers, which the launcher cannot see.
+    if settings.get("elastic"):
+        return True
+
     # A resumed TrainJob keeps its attempt's number, and an attempt can end before any pod starts, so the record knows better.
     attempts = record_reader.try_read(record.get_path(directory, settings)).values.get("attempts")
     if (len(attempts) if attempts else log.attempt()) > 1:
