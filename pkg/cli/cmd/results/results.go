@@ -47,7 +47,8 @@ the arguments, environment variables, sizes and labels in which the listed runs 
 a directory can come first only if its newest run has succeeded in all pods.
 
 With -o name, the command prints each directory as CLAIM:DIR, which --workdir accepts. It prints none, and
-fails, if the last runs of a directory overlapped, a record is damaged, or a Complete run lacks the metric.
+fails, if the last runs of a directory overlapped, a record is damaged, a pod may not have started, or a
+Complete run lacks the metric.
 
 The command reads the records that the run command keeps in each directory. It starts a small pod, as cp does.`,
 		Example: `  # List a sweep, with the lowest loss first
