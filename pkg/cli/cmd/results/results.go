@@ -47,7 +47,8 @@ the arguments, environment variables, sizes and labels in which the listed runs 
 a directory can come first only if its newest run has succeeded in all pods.
 
 With -o name, the command prints each directory as CLAIM:DIR, which --workdir accepts. It prints none, and
-fails, if the last runs of a directory overlapped, a record is damaged, or a Complete run lacks the metric.
+fails, if the last runs of a directory overlapped, a record is damaged, a pod may not have started, or a
+Complete run lacks the metric.
 
 The command reads the records that the run command keeps in each directory. It starts a small pod, as cp does.`,
 		Example: `  # List a sweep, with the lowest loss first
@@ -197,11 +198,11 @@ func (o *resultsOptions) selectDirectories(top *launch.Workdir, runs []transfer.
 	all := groupByDirectory(runs)
 	var selected []directory
 	for _, d := range all {
-		if !d.matches(selector) {
-			continue
+		if d.matches(selector) {
+			selected = append(selected, d)
 		}
 
-		selected = append(selected, d)
+		// A directory can fail to match only because its labels were in the damaged record.
 		for _, r := range d.runs {
 			if r.Problem != "" && describeProblem(&r) != d.describeDamage() {
 				warn(describeProblem(&r))
@@ -230,7 +231,7 @@ func newRow(claim string, d directory, differences []string) describe.Run[item] 
 		for name, value := range newest.record.Metrics {
 			row.Metrics[name] = string(value)
 		}
-	case stateDamaged, stateOverlapped:
+	case stateDamaged, stateOverlapped, stateUnconfirmed:
 		row.Unrankable = message
 		fallthrough
 	default:

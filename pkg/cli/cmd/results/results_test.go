@@ -137,6 +137,15 @@ func TestBestDirectory(t *testing.T) {
 		}
 	}
 
+	withLogs := func(changes fields, logs ...string) func(claim) {
+		return func(c claim) {
+			c.add("a", "a", 0, 0.1, changes)
+			for _, log := range logs {
+				c.write("a/trainjob-logs/a/"+log+".log", "", atMinute(0))
+			}
+		}
+	}
+
 	for name, tc := range map[string]struct {
 		setup func(claim)
 		// wantRow is in the table, wantBest is the first name, and wantErr replaces the names.
@@ -192,10 +201,32 @@ func TestBestDirectory(t *testing.T) {
 		},
 		"another pod has not succeeded": {setup: withMarker(nil), wantRow: "Unfinished - - not all pods have succeeded: pod-1", wantBest: loses},
 		"an elastic pod was removed":    {setup: withMarker(fields{"elastic": true}), wantRow: "a a Complete 0.1", wantBest: wins},
+		"a pod has never started": {
+			setup:   withLogs(fields{"nodes": 2}, "pod-0-attempt-001", "pod-0-attempt-002"),
+			wantRow: "a a Unconfirmed", wantErr: "a: only 1 of 2 pods have a log",
+		},
+		"an elastic pod has never started": {
+			setup:   withLogs(fields{"nodes": 2, "elastic": true}, "pod-0-attempt-001"),
+			wantRow: "a a Complete 0.1", wantBest: wins,
+		},
+		"the pods of two Jobs have started": {
+			setup:   withLogs(fields{"nodes": 2}, "pod-0-0-attempt-001", "pod-1-0-attempt-001"),
+			wantRow: "a a Complete 0.1", wantBest: wins,
+		},
+		"the logs were deleted": {setup: withLogs(fields{"nodes": 2}), wantRow: "a a Complete 0.1", wantBest: wins},
 		"the last runs overlapped": {
 			setup: func(c claim) {
 				c.add("a", "first", 0, 0.1, nil)
 				c.add("a", "second", 5, 0.2, nil)
+			},
+			wantRow: "a second Overlapped", wantErr: "a: second overlapped with first",
+		},
+		"an earlier run is still running": {
+			setup: func(c claim) {
+				const tomorrow = 48 * 60
+				c.add("a", "first", 0, 0.1, endedWith(0, fields{}))
+				must(c.t, os.Chtimes(filepath.Join(c.root, recordPath("a", "first")), time.Time{}, atMinute(tomorrow)))
+				c.add("a", "second", tomorrow, 0.2, nil)
 			},
 			wantRow: "a second Overlapped", wantErr: "a: second overlapped with first",
 		},
@@ -284,6 +315,28 @@ func TestSearch(t *testing.T) {
 		got, stderr, err := c.run(tc.top, tc.flags)
 		if got != tc.want || (err != nil) != (tc.wantErr != "") || !strings.Contains(fmt.Sprint(err, stderr), tc.wantErr) {
 			t.Errorf("%s %s: got %q and error %v %s, want %q and error %q", tc.top, tc.flags, got, err, stderr, tc.want, tc.wantErr)
+		}
+	}
+}
+
+func TestDamagedRecordHidesLabel(t *testing.T) {
+	c := newClaim(t)
+	c.add("other", "other", 0, 1, nil)
+	c.write(recordPath("a", "first"), "{", atMinute(0))
+	c.add("a", "second", 20, 0.1, fields{"labels": nil})
+
+	if _, warnings, err := c.run(".", "-l sweep=lr -o name"); err != nil || !strings.Contains(warnings, "run-first.json is damaged") {
+		t.Errorf("got the warnings %q and error %v, want a warning about the first record", warnings, err)
+	}
+}
+
+func TestCrashIsMasked(t *testing.T) {
+	c := newClaim(t)
+	c.add("a", "a", 0, 0, endedWith(0, fields{"endTime": atMinute(1), "exitCode": 0, "error": "HTTPError: https://alice:hunter2@example.com"}))
+
+	for _, flags := range []string{"", "-o json"} {
+		if got, _, err := c.run(".", flags); err != nil || !strings.Contains(got, "HTTPError") || strings.Contains(got, "hunter2") {
+			t.Errorf("%q: got error %v, want the crash without its password:\n%s", flags, err, got)
 		}
 	}
 }
