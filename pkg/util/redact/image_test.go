@@ -1,6 +1,9 @@
 package redact
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestMaskImage(t *testing.T) {
 	for image, want := range map[string]string{
@@ -28,4 +31,19 @@ func TestImagesInText(t *testing.T) {
 	}
 
 	expectMasked(t, "token:a1b2c3 password:1234 https://token:v2@host", "token:(masked) password:(masked) https://(masked)@host")
+}
+
+func TestCredentialsThatResembleImages(t *testing.T) {
+	for template, secret := range map[string]string{
+		"token:§":                           "v1.0a8f7d9e8f7a6d5c4b3a",
+		"-H x-api-key:§":                    "1.2.Vq9xT2mLp4Zr8",
+		"read secret/data/db/password:§ ok": "hunter2",
+		"GET https://example.com/token:§":   "Vq9xT2mLp4Zr8",
+	} {
+		expectMasked(t, strings.ReplaceAll(template, "§", secret), strings.ReplaceAll(template, "§", MaskedValue))
+	}
+
+	for _, text := range []string{"acme/token:1.4.0", `image "acme/secret:a1b2c3"`, "BASE=token-classification:2.4.0-cuda12.1-cudnn9-runtime"} {
+		expectMasked(t, text, text)
+	}
 }

@@ -57,6 +57,8 @@ var (
 	// passwordNameRegexp matches the names of settings that are treated as secrets even if the
 	// value is numeric.
 	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd|` + loginPattern + `)|PASS$|PW$|-pass$|^pass$`)
+	// credentialNameRegexp matches a name that ends with a kind of credential.
+	credentialNameRegexp = regexp.MustCompile(`(?i)(pass(word|wd|phrase)?|pwd?|secret|token|(access|api|master|private|secret)[_-]?key)$`)
 	// passcodeRegexp matches a flag with a number that is too long for a count or a weight, as in "--pw 90817264".
 	passcodeRegexp = regexp.MustCompile(`(?i)^-.*(pass|pw) \d{6,}$`)
 	// tokenizerNameRegexp matches the names of a tokenizer's special tokens.
