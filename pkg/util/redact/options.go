@@ -27,7 +27,7 @@ var (
 
 	// variablePositionRegexp matches the text before an environment variable in a command line, or
 	// before a name in code or in a URL.
-	variablePositionRegexp = regexp.MustCompile(`([^ +']|([\n;&|(,]|\b(export|env|local)|-e)[ \t]*'?|^[ \t]*'?)$`)
+	variablePositionRegexp = regexp.MustCompile(`([^ +']|([\n;&|(,]|\b(export|env|local|[A-Z][A-Z\d_]*=\S*)|-e)[ \t]*'?|^[ \t]*'?)$`)
 )
 
 // isOrdinaryOption reports whether a flag or a Hydra override only sounds like a credential, as in

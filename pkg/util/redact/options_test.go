@@ -30,6 +30,7 @@ func TestReadableCredentialsStayMasked(t *testing.T) {
 		"--token §", "--key=§", "--wandb_key §", "--hub_token §", "--hfToken=§", "--jupyter-token §", "--api-key §", "--auth_token §",
 		"--password §", "--secret_key §", "logger.wandb.key=§", "logger.token=§", "--license_key §",
 		"JUPYTER_TOKEN=§", "STAGE_KEY=§", "--env=my_token=§", "-e my_token=§", "&& export my_token=§",
+		"&& env DEBUG=1 my_token=§",
 	} {
 		line := "train.py " + strings.ReplaceAll(template, "§", "letmein")
 		want := "train.py " + strings.ReplaceAll(template, "§", MaskedValue)
