@@ -66,7 +66,8 @@ func localCredentials() []string {
 	var values []string
 	for _, entry := range os.Environ() {
 		name, value, _ := strings.Cut(entry, "=")
-		if len(value) >= minCredentialLength && redact.IsSecret(name, value) && !isLocalPath(value) {
+		value = strings.TrimSpace(value) // The shell drops the line break of a value that comes from a file.
+		if len(value) >= minCredentialLength && redact.IsCredentialVariable(name, value) && !isLocalPath(value) {
 			values = append(values, value, launch.Escape(value)) // The arguments of torchrun are escaped.
 		}
 	}

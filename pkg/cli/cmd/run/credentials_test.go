@@ -107,3 +107,39 @@ func TestOrdinaryValuesOfTheEnvironment(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesInTheEnvironment(t *testing.T) {
+	for name, value := range map[string]string{
+		"BUILDKITE_STEP_KEY": "finetune-llama-nightly",
+		"SONAR_PROJECT_KEY":  "acme_speech-recognition",
+		"MODEL_KEY":          "meta-llama/Llama-3.1-8B",
+		"S3_KEY":             "datasets/train.parquet",
+		"IMAGE_PULL_SECRET":  "registry-credentials",
+		"SECRET_NAME":        "hub-token-7f9c8d6b5k",
+		"HF_TOKEN_PATH":      "/no-such-mount/hf/token",
+		"AUTH_USER":          "ana.lopez@example.com",
+	} {
+		t.Setenv(name, value)
+		if hidden := extractCredentials([]string{"train", "--from", value}); len(hidden.values) > 0 {
+			t.Errorf("the value of %s is taken for a credential", name)
+		}
+		if err := checkUnmovableCredentials([]corev1.EnvVar{{Name: "OUT", Value: "$(ROOT)/" + value}}, func(string) {}); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestChosenCredentialsOfTheEnvironment(t *testing.T) {
+	for name, value := range map[string]string{
+		"DB_PASSWORD":           "correct-horse-battery",
+		"JUPYTER_TOKEN":         "please-let-me-in-now",
+		"AWS_SECRET_ACCESS_KEY": "minio-for-the-lab",
+		"CLIENT_SECRET":         "nobody-knows-this",
+		"KAGGLE_KEY":            "3f9a0c71d2e84b56a7c1\n", // The shell removes the line break from $KAGGLE_KEY.
+	} {
+		t.Setenv(name, value)
+		if hidden := extractCredentials([]string{"train", "--with", strings.TrimSpace(value)}); len(hidden.values) != 1 {
+			t.Errorf("the value of %s stays in the command", name)
+		}
+	}
+}
