@@ -75,6 +75,11 @@ func localCredentials() []string {
 	return values
 }
 
+// maskLocalCredentials masks the values of localCredentials in a text.
+func maskLocalCredentials(text string) string {
+	return redact.Mask(text, redact.FindValues(text, localCredentials()))
+}
+
 // isLocalPath reports whether a value, such as that of PWD or SSH_AUTH_SOCK, starts with a file or a
 // directory of this machine. A slash alone proves nothing, because a key of AWS can start with one.
 func isLocalPath(value string) bool {

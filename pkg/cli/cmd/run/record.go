@@ -36,7 +36,7 @@ func describeRun(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) {
 	settings.Labels = map[string]string{}
 	for key, value := range job.Labels {
 		if !strings.HasPrefix(key, trainer.GroupName+"/") { // The plugin has added these.
-			settings.Labels[key] = redact.MaskLabel(value)
+			settings.Labels[key] = maskLocalCredentials(redact.MaskLabel(value))
 		}
 	}
 
@@ -67,7 +67,7 @@ func publicEnv(variables []corev1.EnvVar) map[string]string {
 		if redact.IsSecret(env.Name, value) {
 			value = redact.MaskedValue
 		}
-		value = textutil.Truncate(redact.Sanitize(value), maxRecordedValueBytes)
+		value = textutil.Truncate(redact.Sanitize(maskLocalCredentials(value)), maxRecordedValueBytes)
 
 		if added := len(env.Name) + len(value); size+added <= maxRecordedEnvBytes {
 			size += added

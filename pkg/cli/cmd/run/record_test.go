@@ -62,3 +62,22 @@ func TestPublicEnvFitsInAnArgument(t *testing.T) {
 		t.Errorf("got %d bytes of settings and LR=%q, want less than 100 KiB with the short value", size, env["LR"])
 	}
 }
+
+func TestRecordMasksCredentialsOfTheEnvironment(t *testing.T) {
+	const key = "3f9a0c71d2e84b56a7c13f9a0c71d2e84b56a7c1"
+	t.Setenv("WANDB_API_KEY", key)
+
+	// A label cannot move to the Secret, and a rerun keeps the variables of the original.
+	job := builders.TrainJob("a")
+	job.Labels = map[string]string{"account": key}
+	job.Spec.Trainer = &trainer.Trainer{
+		Command: launch.Settings{Workdir: &launch.Workdir{Claim: "results", Dir: "a"}}.Wrapper(),
+		Env:     []corev1.EnvVar{{Name: "LOGGER", Value: "wandb," + key}},
+	}
+
+	describeRun(job, nil)
+	s, _ := launch.GetSettings(job)
+	if got, want := fmt.Sprint(s.Labels, s.Env), "map[account:(masked)] map[LOGGER:wandb,(masked)]"; got != want {
+		t.Errorf("got the settings %q, want %q", got, want)
+	}
+}
