@@ -66,12 +66,18 @@ func localCredentials() []string {
 	var values []string
 	for _, entry := range os.Environ() {
 		name, value, _ := strings.Cut(entry, "=")
-		if len(value) >= minCredentialLength && redact.IsSecret(name, value) && !isLocalPath(value) {
+		value = strings.TrimSpace(value) // The shell drops the line break of a value that comes from a file.
+		if len(value) >= minCredentialLength && redact.IsCredentialVariable(name, value) && !isLocalPath(value) {
 			values = append(values, value, launch.Escape(value)) // The arguments of torchrun are escaped.
 		}
 	}
 
 	return values
+}
+
+// maskLocalCredentials masks the values of localCredentials in a text.
+func maskLocalCredentials(text string) string {
+	return redact.Mask(text, redact.FindValues(text, localCredentials()))
 }
 
 // isLocalPath reports whether a value, such as that of PWD or SSH_AUTH_SOCK, starts with a file or a
