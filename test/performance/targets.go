@@ -36,7 +36,8 @@ var targets = []target{
 	{scenario: "plugin", metric: pluginHistoryMissing, bound: 0},
 	// Ten times as many files may take ten times as long.
 	{scenario: "upload", metric: uploadGrowth, bound: 1},
-	{scenario: "upload", metric: uploadSweepRatio, bound: 0.25},
+	// A further run only reads the files. It starts no pod, and compresses nothing.
+	{scenario: "upload", metric: uploadSweepRatio, bound: 0.33},
 	{scenario: "history", metric: historyListRatio, bound: 1.2},
 }
 

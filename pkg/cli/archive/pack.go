@@ -49,7 +49,7 @@ func (d *Directory) Pack(limit int) ([]byte, error) {
 type Archive struct {
 	// Digest is the result of the function Digest.
 	Digest string
-	// Compressed returns what Pack would. It is safe for concurrent use.
+	// Compressed returns the archive in the format of Pack. It is safe for concurrent use.
 	Compressed func() []byte
 }
 
@@ -72,8 +72,9 @@ func (d *Directory) PackLater() (*Archive, error) {
 
 	compress := func() []byte {
 		var code bytes.Buffer
-		compressor := gzip.NewWriter(&code)
-		_, _ = files.WriteTo(compressor) // The buffers cannot fail.
+		// This level takes half of the default's time, for a tenth more bytes. It is valid, and the buffers cannot fail.
+		compressor, _ := gzip.NewWriterLevel(&code, 2)
+		_, _ = files.WriteTo(compressor)
 		_ = compressor.Close()
 
 		return code.Bytes()

@@ -93,18 +93,18 @@ func (o *runOptions) secretCapacity(program launch.Program) int {
 
 // packFiles packs a directory, and decides where the archive goes.
 func (o *runOptions) packFiles(directory *archive.Directory, secretCapacity int) (*packedCode, error) {
+	limit, place := secretCapacity, inSecret
 	if o.registry != "" {
-		code, err := directory.PackLater()
-		return &packedCode{Archive: code, directory: directory, place: inImage}, err
+		limit, place = archive.MaxBytes, inImage
 	}
 
-	compressed, err := directory.Pack(secretCapacity)
+	compressed, err := directory.Pack(limit)
 	if err == nil {
-		return &packedCode{Archive: archive.NewArchive(compressed), directory: directory, place: inSecret}, nil
+		return &packedCode{Archive: archive.NewArchive(compressed), directory: directory, place: place}, nil
 	}
 
-	hasClaim := o.workdir != "" && o.workdir != launch.NoWorkdir
-	if _, isTooLarge := errors.AsType[*archive.TooLargeError](err); !isTooLarge || !hasClaim {
+	usesClaim := o.registry == "" && o.workdir != "" && o.workdir != launch.NoWorkdir
+	if _, isTooLarge := errors.AsType[*archive.TooLargeError](err); !isTooLarge || !usesClaim {
 		return nil, err
 	}
 

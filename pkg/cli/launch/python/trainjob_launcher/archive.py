@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gzip
 import hashlib
 import io
@@ -10,7 +11,7 @@ import os
 import pathlib
 import tarfile
 import zlib
-from typing import IO, NamedTuple
+from typing import NamedTuple
 
 from . import log
 from .enter import STATE
@@ -27,12 +28,12 @@ class MissingError(Exception):
 
 
 class Entry(NamedTuple):
-    """An uploaded path. Only a file has a mode and a member, and only a link has a target."""
+    """An uploaded path. Only a file has a mode and content, and only a link has a target."""
 
     name: str
     fingerprint: str
     mode: int = 0
-    member: tarfile.TarInfo | None = None
+    content: memoryview | None = None
     target: str = ""
 
 
@@ -42,40 +43,28 @@ def locate(root: str) -> pathlib.Path:
     return reference if reference.exists() else reference.with_name("code.tar.gz")
 
 
-def open_archive(source: pathlib.Path) -> tarfile.TarFile:
-    """Opens a result of locate. An archive on the claim is read once, so that it cannot be replaced after the check."""
+def load(source: pathlib.Path) -> bytes:
+    """Returns the tar archive for a result of locate. One on the claim is read once, so that it cannot be replaced after the check."""
     if source.name != REFERENCE:
-        return tarfile.open(source)
+        return gzip.decompress(source.read_bytes())
 
     reference = json.loads(source.read_text())
     path = source.parents[1] / "workdir" / reference["path"]
     if not is_listed(path):
         raise MissingError(f"the claim does not have the uploaded code, {reference['path']}")
 
-    with open(path, "rb") as file:
-        compressed = file.read(min(os.fstat(file.fileno()).st_size, MAX_ARCHIVE_BYTES))
-    if get_digest(compressed) != reference["digest"]:
-        raise MissingError(f"the uploaded code on the claim, {reference['path']}, has been changed")
-    return tarfile.open(fileobj=io.BytesIO(compressed))
+    with contextlib.suppress(gzip.BadGzipFile, EOFError, zlib.error), gzip.open(path) as file:
+        code = file.read(MAX_ARCHIVE_BYTES)
+        if reference["digest"] == f"sha256:{hashlib.sha256(code).hexdigest()}":
+            return code
+    raise MissingError(f"the uploaded code on the claim, {reference['path']}, has been changed")
 
 
-def get_digest(compressed: bytes) -> str | None:
-    """Returns the digest after decompression, as archive.Digest does, or None if that fails."""
-    digest = hashlib.sha256()
-    try:
-        with gzip.open(io.BytesIO(compressed)) as file:
-            while chunk := file.read(1 << 20):
-                digest.update(chunk)
-    except (OSError, EOFError, zlib.error):
-        return None
-    return f"sha256:{digest.hexdigest()}"
-
-
-def list_entries(archive: tarfile.TarFile, volumes: dict[str, str]) -> list[Entry]:
+def list_entries(code: bytes, volumes: dict[str, str]) -> list[Entry]:
     """Returns each path after that of its directory. A volume becomes a link to itself."""
     omitted = tuple(f"{name}/" for name in (*RESERVED, *volumes))
     entries = []
-    for member in archive:
+    for member in tarfile.open(fileobj=io.BytesIO(code), mode="r:"):
         if f"{member.name}/".startswith(omitted):
             continue
         if member.isdir():
@@ -83,7 +72,8 @@ def list_entries(archive: tarfile.TarFile, volumes: dict[str, str]) -> list[Entr
         elif member.issym():
             entries.append(Entry(member.name, "link to " + member.linkname, target=member.linkname))
         else:
-            entries.append(Entry(member.name, hashlib.sha256(read(archive, member)).hexdigest(), member.mode, member))
+            content = memoryview(code)[member.offset_data : member.offset_data + member.size]
+            entries.append(Entry(member.name, hashlib.sha256(content).hexdigest(), member.mode, content))
 
     links = {entry.name: entry.target for entry in entries if entry.target}
     for name, target in volumes.items():
@@ -99,9 +89,3 @@ def follow_links(name: str, links: dict[str, str]) -> str:
             real = os.path.normpath(os.path.join(os.path.dirname(link), target, os.path.relpath(name, link)))
             return name if real.startswith(("/", "../")) else real
     return name
-
-
-def read(archive: tarfile.TarFile, member: tarfile.TarInfo) -> bytes:
-    """Returns the content of a file. It is fast only in the order of the archive, and not safe for concurrent use."""
-    content: IO[bytes] | None = archive.extractfile(member)
-    return content.read() if content else b""

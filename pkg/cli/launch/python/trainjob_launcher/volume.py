@@ -40,7 +40,7 @@ def is_listed(path: pathlib.Path) -> bool:
 
 
 def call_in_parallel(function: Callable[..., object], calls: Iterable[tuple[Any, ...]]) -> None:
-    """Calls a function with each tuple of arguments, and raises the first error. Unlike an executor, it does not read ahead."""
+    """Calls a function with each tuple of arguments, and raises the first error. An executor would take longer to import than to use."""
     remaining = iter(calls)
     lock = threading.Lock()
     errors: list[Exception] = []
