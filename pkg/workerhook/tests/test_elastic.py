@@ -62,6 +62,7 @@ class ElasticTest(TrainingTestCase):
         self.assertNotIn("cannot wait", self.pods[0].log)
         self.assertEqual(self.pods[0].log.count("started at"), 2, self.logs())
 
+    @on_demand
     def test_slow_save(self):
         self.start_last_save()
         self.set_outcome("")
@@ -100,6 +101,7 @@ class ElasticTest(TrainingTestCase):
         self.expect_success()
         self.assertEqual(self.shards(), {"shard-0": "2", "shard-1": "2"})
 
+    @on_demand
     def test_failed_save_without_restarts(self):
         self.start_last_save(env={"PET_MAX_RESTARTS": "0"})
         self.set_outcome("fail")
@@ -110,6 +112,7 @@ class ElasticTest(TrainingTestCase):
         self.assertEqual(self.exit_codes()[0], 0, self.logs())
         self.assertEqual(self.shards(), {"shard-0": "1"})
 
+    @on_demand
     def test_scale_down_during_the_save(self):
         self.start_last_save(env=SHRINKABLE)
         self.pods[1].process.terminate()

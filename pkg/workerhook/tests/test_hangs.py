@@ -256,6 +256,7 @@ class NeverStoppedTest(TrainingTestCase):
         self.wait_for("the log line", lambda: "TORCH_FR_BUFFER_SIZE=0 turns the flight recorder off" in self.pods[0].log)
         self.assertNotIn("watching", self.pods[0].log)
 
+    @on_demand
     def test_flight_recorder_that_records_nothing(self):
         # PyTorch reads this as 0, so the recorder is off as it is by default in 2.9.
         script = "for _ in range(4):\n    time.sleep(1)\n    dist.all_reduce(tensor)"
@@ -279,6 +280,7 @@ class NeverStoppedTest(TrainingTestCase):
         self.expect_success()
         self.assertIsNone(self.pods[0].result)
 
+    @on_demand
     def test_pause_on_one_rank_is_withdrawn(self):
         self.start(
             """

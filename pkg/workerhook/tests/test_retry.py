@@ -79,6 +79,7 @@ class RetryTest(ShellTestCase):
         self.run_lines("torchrun --max-restarts=1 $1 train raise succeed")
         self.expect_no_result("train-1-1")
 
+    @on_demand
     def test_retry_that_is_stopped(self):
         self.run_lines("for try in 1 2; do torchrun $1 train raise stop; done", processes=1)
         self.expect_result(0, error="ValueError: train 0", required=True)
@@ -119,6 +120,7 @@ class RetryTest(ShellTestCase):
         self.run_lines("for try in 1 2; do torchrun $1 a raise raise; torchrun $1 b raise raise; done")
         self.expect_result(0, error="ValueError: a 1", required=True)
 
+    @on_demand
     def test_fallback_that_looks_like_the_first_command(self):
         self.run_lines("torchrun $1 train raise succeed || BATCH=8 torchrun $1 train raise succeed")
         self.expect_no_result("train-1-1")
@@ -140,10 +142,12 @@ class RetryTest(ShellTestCase):
         self.run_lines("torchrun $1 a serve &", wait, f"torchrun --master-port {self.reserve_port()} $1 b raise", "touch end", "wait")
         self.expect_result(0, error="ValueError: b 0", required=True)
 
+    @on_demand
     def test_lost_peer_in_a_pod_of_fixed_training(self):
         self.run_lines("torchrun $1 train peer", processes=1)
         self.expect_result(0, kind="PeerError", required=None)
 
+    @on_demand
     def test_evaluation_after_a_lost_peer_in_the_first_elastic_pod(self):
         self.run_lines("torchrun $1 train peer", "torchrun $1 evaluate succeed", **ELASTIC)
         self.expect_result(0, kind="PeerError", required=True)

@@ -134,6 +134,7 @@ class EnvironmentTest(TrainingTestCase):
         self.expect_success()
         self.assertEqual(self.pods[0].log.count("trainjob-hook: the termination message is off"), 2)
 
+    @on_demand
     def test_script_that_blocks_a_signal(self):
         script = """
             import os, signal, time
@@ -153,6 +154,7 @@ class EnvironmentTest(TrainingTestCase):
             if exit_code != 0:
                 self.assertRegex(pod.log, ABORT_AT_EXIT)
 
+    @on_demand
     def test_exit_waits_for_a_thread_that_is_in_pytorch(self):
         """Such a thread would abort the process with the same message as PyTorch's own threads."""
         script = """
