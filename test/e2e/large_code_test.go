@@ -282,7 +282,8 @@ func (p *project) createZonalClaim(name string, mode corev1.PersistentVolumeAcce
 ---
 {apiVersion: v1, kind: PersistentVolume, metadata: {name: %s-%s},
   spec: {accessModes: [%s], storageClassName: c%[2]s, capacity: {storage: 1Gi}, hostPath: {path: %[4]q},
-    nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [%[1]s]}]}]}}}}`, node, class, mode, dir)
+    nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [%[1]s]}]}]}}}}`,
+			node, class, mode, dir)
 	}
 
 	dir := p.t.TempDir()
