@@ -3,6 +3,7 @@ package launch
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -63,9 +64,11 @@ func TestLauncher(t *testing.T) {
 	}
 
 	var code bytes.Buffer
-	archive := tar.NewWriter(&code)
+	compressor := gzip.NewWriter(&code)
+	archive := tar.NewWriter(compressor)
 	must(archive.WriteHeader(&tar.Header{Name: "train.py", Mode: 0o644}))
 	must(archive.Close())
+	must(compressor.Close())
 	must(os.Mkdir(relocate(ArchiveDir), 0o755))
 	for name, content := range Files(code.Bytes()) {
 		must(os.WriteFile(filepath.Join(relocate(ArchiveDir), name), content, 0o444))
