@@ -90,6 +90,7 @@ func testDatabase(t *testing.T, r Recording, database, recordsFile string) {
 		advanced.AdvanceTo(record.Created.Add(time.Hour))
 		record.GPUHours = advanced.GPUHours
 		record.GPUHoursUncertain = advanced.GPUHoursUncertain
+		record.Incomplete = advanced.Incomplete
 		record.LastSeen = advanced.LastSeen
 		ExpectWhole(t, "the record of "+summary.Name, want, record)
 
