@@ -150,7 +150,10 @@ func TestRealCluster(t *testing.T) {
 	expectPage("real-job", "code 3", "Training diverged: loss has been nan since", "last finite value was 0.25",
 		"example.com/llama:v2", "torchrun train.py --input_key=text")
 	expectOnlyText(t, ctx)
-	expectTexts(t, ctx, "#metrics > div > .charts figure:first-child .chart > title, #more-charts summary", "loss over time", "2 more charts")
+	expectTexts(t, ctx, "#metrics > div > .charts figure:first-child .chart > title, #more-charts summary", "loss over time")
+	if table := evaluate[string](t, ctx, `document.querySelector("#metrics table").textContent`); strings.Count(table, "accuracy/task") != 12 {
+		t.Errorf("got the table %q, want each metric that has one value", table)
+	}
 
 	follow(t, ctx, ".labels a")
 	expectTexts(t, ctx, ".jobs .badge", "Complete", "Failed")
