@@ -1,11 +1,14 @@
 """MkDocs hooks that adapt GitHub-flavored Markdown for the documentation site."""
 
+import os
 import posixpath
 import re
+import tarfile
 from pathlib import Path
 
 from mkdocs.exceptions import PluginError
 from mkdocs.structure.files import File
+from mkdocs.utils import get_relative_url
 
 SECTIONS = {
     "getting-started": "Getting started",
@@ -23,6 +26,24 @@ STYLE = """
 .md-typeset td:first-child > code:first-child { white-space: nowrap; }
 """
 
+# Gives the diagrams the colors of the light or dark palette. The theme tries to do so with the option themeCSS,
+# which Mermaid 13 has replaced with these variables.
+MERMAID_STYLE = """
+.mermaid {
+  --mermaid-background: var(--md-default-bg-color);
+  --mermaid-textColor: var(--md-code-fg-color);
+  --mermaid-primaryTextColor: var(--md-code-fg-color);
+  --mermaid-lineColor: var(--md-code-fg-color);
+  --mermaid-primaryColor: var(--md-code-bg-color);
+  --mermaid-mainBkg: var(--md-code-bg-color);
+  --mermaid-edgeLabelBackground: var(--md-default-bg-color);
+  --mermaid-noteBkgColor: var(--md-code-bg-color);
+  --mermaid-noteTextColor: var(--md-code-fg-color);
+}
+"""
+
+MERMAID_SCRIPT = "assets/javascripts/mermaid.min.js"
+
 
 def on_config(config):
     """Lists the pages of each section in the order of that section of docs/README.md, followed by any others."""
@@ -37,8 +58,11 @@ def on_config(config):
 
 
 def on_files(files, config):
-    """Adds the style sheet."""
-    files.append(File.generated(config, "site.css", content=STYLE))
+    """Adds the style sheet, and Mermaid and its license from the npm package that mkdocs.sh has downloaded."""
+    files.append(File.generated(config, "site.css", content=STYLE + MERMAID_STYLE))
+    with tarfile.open(os.environ["MERMAID_PACKAGE"]) as package:
+        for source, target in [("dist/mermaid.min.js", MERMAID_SCRIPT), ("LICENSE", f"{MERMAID_SCRIPT}.LICENSE.txt")]:
+            files.append(File.generated(config, target, content=package.extractfile(f"package/{source}").read()))
 
 
 def on_page_markdown(markdown, page, config, **_):
@@ -53,3 +77,13 @@ def on_page_markdown(markdown, page, config, **_):
         return f"]({config.repo_url}/blob/main/{target}"
 
     return re.sub(r"\]\((\.\./[^)#]+)", rewrite, markdown)
+
+
+def on_page_content(html, page, **_):
+    """Loads the site's copy of Mermaid on a page with a diagram.
+
+    The theme would otherwise fetch Mermaid from a CDN, and show no diagram offline.
+    """
+    if 'class="mermaid"' not in html:
+        return html
+    return f'{html}<script src="{get_relative_url(MERMAID_SCRIPT, page.url)}"></script>'
