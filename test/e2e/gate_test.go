@@ -197,7 +197,7 @@ func testGateAfterRollback(t *testing.T) {
 // findReleaseCommand returns the command of the rollback guide that opens the gates.
 func findReleaseCommand(t *testing.T) string {
 	t.Helper()
-	for _, section := range harness.Guide(t, "admin/migration.md") {
+	for _, section := range harness.Guide(t, "reference/migration.md") {
 		for _, block := range section.Blocks {
 			if strings.Contains(block, trainjob.GateKey) {
 				return block

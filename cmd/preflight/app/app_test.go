@@ -178,5 +178,5 @@ func TestFlagDocs(t *testing.T) {
 		}
 		table += fmt.Sprintf("| `--%s` | `%s` | %s | %s |\n", f.Name, envVar(f.Name), value, f.Usage)
 	})
-	golden.Section(t, "../../../docs/admin/preflight.md", "<!-- flags -->\n", "<!-- end of flags -->", table)
+	golden.Section(t, "../../../docs/reference/preflight.md", "<!-- flags -->\n", "<!-- end of flags -->", table)
 }

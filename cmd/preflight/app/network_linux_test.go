@@ -212,7 +212,7 @@ func TestFaultyPodWithRealPyTorch(t *testing.T) {
 	}
 	// The timeout must allow all pods to import PyTorch on a loaded machine.
 	const timeout = time.Minute
-	// A check can fail without naming a pod: see docs/admin/preflight.md#distributed-checks.
+	// A check can fail without naming a pod: see docs/reference/preflight.md#distributed-checks.
 	const minIdentified = 18
 	hang := func(n *podNetwork, index int) {
 		n.writeFile("sitecustomize.py", hangInAllReduce)

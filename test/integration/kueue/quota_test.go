@@ -251,7 +251,7 @@ func TestTorchtuneAdmission(t *testing.T) {
 	expectPluginOutput(t, namespace, "TrainJob a-2 gets a claim of its own. The files of TrainJob a stay on claim "+claim, "rerun", "a")
 }
 
-// Kueue computes pod sets from the live runtime, while the controller uses the snapshot. See docs/admin/kueue.md for details.
+// Kueue computes pod sets from the live runtime, while the controller uses the snapshot. See docs/reference/kueue.md for details.
 func TestReadmissionAfterRuntimeUpdate(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -298,7 +298,7 @@ func TestQuotaAfterRuntimeDeletion(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "", 2*harness.Timeout)
 	harness.Consistently(t, 3*time.Second, func() string {
 		if getWorkload(t, namespace, "a").isConditionTrue("Finished") {
-			return "the Workload is unexpectedly Finished after the runtime was deleted: update docs/admin/kueue.md"
+			return "the Workload is unexpectedly Finished after the runtime was deleted: update docs/reference/kueue.md"
 		}
 		return ""
 	})
@@ -307,7 +307,7 @@ func TestQuotaAfterRuntimeDeletion(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "vtrainjob.kb.io") {
 		t.Errorf("patching a TrainJob with a deleted runtime: got error %v, want a denial from Kueue's webhook", err)
 	}
-	// Apply the workaround from docs/admin/kueue.md: recreate the runtime.
+	// Apply the workaround from docs/reference/kueue.md: recreate the runtime.
 	env.NewRuntime(t, namespace, withCPU(builders.TorchSpec(), "1"))
 	triggerReconcile(t, namespace, "a")
 	waitForWorkload(t, namespace, "a", "Finished")
@@ -326,7 +326,7 @@ func TestForegroundDeletionAfterRuntimeDeletion(t *testing.T) {
 		harness.Eventually(t, harness.Timeout, func() string {
 			out, _ := env.TryKubectl(t.Context(), "-n", namespace, "patch", "trainjob", "a", "--dry-run=server", "--type=merge", "-p", patch)
 			if !strings.Contains(out, "vtrainjob.kb.io") {
-				return "want a denial from Kueue's webhook, as docs/admin/kueue.md describes: " + out
+				return "want a denial from Kueue's webhook, as docs/reference/kueue.md describes: " + out
 			}
 			return ""
 		})
