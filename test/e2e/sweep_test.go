@@ -28,7 +28,7 @@ if lr == 1e-2:
     raise RuntimeError("the upload has failed")
 `
 
-// TestPluginSweep runs the section "Run a sweep" as written, as a user with the edit role, and then
+// TestPluginSweep runs the guide "Run a sweep" as written, as a user with the edit role, and then
 // again with changed code. It is not parallel, because it turns off the progress server.
 func TestPluginSweep(t *testing.T) {
 	skipIfShort(t)
@@ -60,25 +60,30 @@ func TestPluginSweep(t *testing.T) {
 		return match[1]
 	}
 
-	sections := harness.Guide(t, "tasks/run.md")
-	i := slices.IndexFunc(sections, func(s harness.Section) bool { return s.Heading == "Run a sweep" })
-	if i < 0 || len(sections[i].Blocks) != 2 {
-		t.Fatal("the page has no such section with an upload and a sweep")
+	var blocks, outputs []string
+	for _, section := range harness.Guide(t, "tasks/sweeps.md") {
+		blocks = append(blocks, section.Blocks...)
+		outputs = append(outputs, section.Output...)
 	}
-	guide := sections[i]
-	page := readFile(t, harness.SourceDir(), "docs", "tasks", "run.md")
-	script := regexp.MustCompile("(?s)## Run a sweep.*?```python\n(.*?)```").FindStringSubmatch(page)[1]
+	if len(blocks) < 2 {
+		t.Fatal("the page lacks an upload or a sweep")
+	}
+	// The steps after the upload share variables, so they run in one shell.
+	upload, sweep := blocks[0], strings.Join(blocks[1:], "")
+
+	page := readFile(t, harness.SourceDir(), "docs", "tasks", "sweeps.md")
+	script := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(page)[1]
 	plugin.WriteFile(t, shell.Path("gpt"), "train.py", script)
 
 	run("kubectl config set-context --current --namespace " + p.namespace + "\n")
-	run(guide.Blocks[0])
-	table := run(guide.Blocks[1])
-	harness.ExpectOutput(t, table, guide.Output[1])
+	run(upload)
+	table := run(sweep)
+	harness.ExpectOutput(t, table, strings.Join(outputs, ""))
 	expectFetched(table, "0.01")
 
 	plugin.WriteFile(t, shell.Path("gpt"), "train.py", strings.Replace(script, "range(100)", "range(1000)", 1)+crashAfterBestResult)
-	run(guide.Blocks[0])
-	table = run(guide.Blocks[1])
+	run(upload)
+	table = run(sweep)
 	harness.ExpectOutput(t, table, "gpt-… Complete … --lr 0.003 -\ngpt-… Complete NaN --lr 0.1 -\ngpt-… Failed - --lr 0.01 pod 0 exited with code 1")
 	best := expectFetched(table, "0.003")
 
