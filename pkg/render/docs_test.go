@@ -13,9 +13,9 @@ import (
 	"github.com/trainjob/controller/test/util/golden"
 )
 
-const frameworksPage = "../../docs/tasks/frameworks.md"
+const frameworksPage = "../../docs/reference/frameworks.md"
 
-// documentedPolicies returns the policies listed in docs/tasks/frameworks.md.
+// documentedPolicies returns the policies listed in docs/reference/frameworks.md.
 func documentedPolicies() []struct {
 	name    string
 	policy  trainer.MLPolicySource

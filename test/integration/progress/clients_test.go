@@ -48,7 +48,7 @@ func TestDocumentedCurlCommand(t *testing.T) {
 	}
 	namespace, pods := startJobs(t, "bert")
 	blocks := 0
-	for _, section := range harness.Guide(t, "tasks/clients.md") {
+	for _, section := range harness.Guide(t, "reference/clients.md") {
 		for _, block := range section.Blocks {
 			blocks++
 			if out := runAsPod(t, &pods["bert"][0], "bash", "-euo", "pipefail", "-c", block); !strings.HasPrefix(out, `{"trainerStatus":`) {
@@ -57,7 +57,7 @@ func TestDocumentedCurlCommand(t *testing.T) {
 		}
 	}
 	if blocks != 1 {
-		t.Errorf("docs/tasks/clients.md has %d command blocks, want 1", blocks)
+		t.Errorf("docs/reference/clients.md has %d command blocks, want 1", blocks)
 	}
 	waitForProgress(t, namespace, "bert", "45")
 }
