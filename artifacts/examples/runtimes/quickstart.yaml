@@ -1,4 +1,4 @@
-# A runtime whose training fails on the simulated nodes of docs/getting-started/quickstart.md.
+# A runtime whose first attempt fails on the simulated nodes of docs/getting-started/quickstart.md.
 # Its images do not exist. For a real cluster, start from team-torch.yaml.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: TrainingRuntime
@@ -26,8 +26,9 @@ spec:
             template:
               metadata:
                 annotations:
-                  trainjob.test/run-for: 5s
+                  trainjob.test/run-for: 2s
                   trainjob.test/exit-code: "3"
+                  trainjob.test/failing-attempts: "1"
               spec:
                 restartPolicy: Never
                 initContainers:

@@ -9,6 +9,7 @@ import (
 func TestQuickstart(t *testing.T) {
 	t.Parallel()
 	shell := env.NewShell(t)
+	shell.AddPlugin(t)
 	sections := harness.Guide(t, "getting-started/quickstart.md")
 	for _, section := range sections {
 		for i, block := range section.Blocks {
