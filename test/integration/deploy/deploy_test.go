@@ -237,7 +237,7 @@ func TestKustomizeBuild(t *testing.T) {
 }
 
 // Setting the kustomization's namespace must update the namespace of every object and every namespace reference. The
-// cert-manager overlay also needs the transformer described in docs/getting-started/installation.md#kustomize.
+// cert-manager overlay also needs the transformer described in docs/reference/installation.md#change-the-namespace.
 func TestCustomNamespace(t *testing.T) {
 	for name, c := range map[string]struct{ base, extraResource, transformer string }{
 		"default":         {base: harness.ArtifactPath("deploy")},

@@ -100,7 +100,7 @@ func runInlineCommands(t *testing.T, job string) {
 	fill := strings.NewReplacer("NAME", job, "POD", pod.Name, "NODE", pod.Spec.NodeName,
 		"delete -k", "delete --dry-run=server -k", "delete deployment", "delete --dry-run=server deployment")
 	var commands []string
-	for _, page := range []string{"getting-started/installation.md", "troubleshooting/alerts.md"} {
+	for _, page := range []string{"getting-started/installation.md", "reference/installation.md", "troubleshooting/alerts.md"} {
 		text, err := os.ReadFile(filepath.Join(harness.SourceDir(), "docs", page))
 		found := inlineCommandRegexp.FindAllStringSubmatch(string(text), -1)
 		if len(found) == 0 {

@@ -37,13 +37,13 @@ func TestRevokePermissions(t *testing.T) {
 
 	components, err := filepath.Glob(harness.ArtifactPath("deploy", "components", "without-*"))
 	harness.Must(t, err)
-	guide := readFile(t, filepath.Join(harness.SourceDir(), "docs", "getting-started", "installation.md"))
+	guide := readFile(t, filepath.Join(harness.SourceDir(), "docs", "reference", "installation.md"))
 	for _, path := range components {
 		component := filepath.Base(path)
 		t.Run(component, func(t *testing.T) {
 			command := regexp.MustCompile(`(?m)^\$ (kubectl delete .*) # ` + component + `$`).FindStringSubmatch(guide)
 			if command == nil || permissions[component] == "" {
-				t.Fatal("the component needs a command in installation.md, and a permission in this test")
+				t.Fatal("the component needs a command in reference/installation.md, and a permission in this test")
 			}
 
 			expectCanI(t, permissions[component], "yes")

@@ -173,7 +173,7 @@ func TestUpdatesAfterRuntimeChange(t *testing.T) {
 	}
 }
 
-// Deleting the Secret while the controller is stopped revokes the CA, as docs/getting-started/installation.md#webhooks describes.
+// Deleting the Secret while the controller is stopped revokes the CA, as docs/reference/installation.md#certificates describes.
 func TestRevokeCA(t *testing.T) {
 	compromised, err := getCABundle(t.Context())
 	if err != nil {
