@@ -46,6 +46,11 @@ func TestJobsStatusFollowsTrainingPods(t *testing.T) {
 		"all pods are ready":      {observed: Observed{JobSet: stale, Pods: pods(4, 0)}, running: true, want: ready},
 		"a pod has succeeded":     {observed: Observed{JobSet: stale, Pods: pods(3, 1)}, running: true, want: ready},
 		"all pods have succeeded": {observed: Observed{JobSet: stale, Pods: pods(0, 4)}, running: true, want: ready},
+		"the Job is about to complete": {
+			observed: Observed{JobSet: makeJobSet(jobset.ReplicatedJobStatus{Name: "train", Ready: 1}), Pods: pods(0, 4)},
+			running:  true,
+			want:     ready,
+		},
 		"one of three Jobs has succeeded": {
 			observed: Observed{JobSet: copyJobSet(makeJobSet(builders.SucceededStatus("train")), threeReplicas), Pods: pods(4, 8)},
 			running:  true,
