@@ -37,12 +37,16 @@ func Rank[T any](warnings io.Writer, runs []Run[T], order Order, format string) 
 		return err
 	}
 
+	// A script takes the first name for the best model.
+	namesWinner := format == "name" && order.Metric != "" && len(runs) > 0 && !order.AllowMissing
 	switch {
-	case missing == "":
-	case format == "name" && !order.AllowMissing:
+	case missing != "" && format == "name" && !order.AllowMissing:
 		return fmt.Errorf("%s\nTo rank the others, pass --allow-missing", missing)
-	default:
+	case missing != "":
 		fmt.Fprintln(warnings, "Warning:", missing)
+	case namesWinner && runs[0].State != trainer.TrainJobComplete:
+		return fmt.Errorf("no run is Complete: %s has the best %q, but its state is %s. To rank unfinished runs, pass --allow-missing",
+			runs[0].Name, order.Metric, runs[0].State)
 	}
 
 	if format != "" {

@@ -56,3 +56,21 @@ func TestRank(t *testing.T) {
 		t.Errorf("got error %v, want the cause for which no run has a value", err)
 	}
 }
+
+func TestRankWithoutCompleteRun(t *testing.T) {
+	runs := []Run[any]{{Name: "crashed", State: trainer.TrainJobFailed, Metrics: map[string]string{"loss": "1"}}}
+	const want = `crashed has the best "loss", but its state is Failed`
+
+	if err := Rank(t.Output(), runs, Order{Metric: "loss"}, "name"); !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("got error %v, want %q", err, want)
+	}
+
+	var warnings strings.Builder
+	if err := Rank(&warnings, runs, Order{Metric: "loss", AllowMissing: true}, "name"); err != nil || !strings.Contains(warnings.String(), want) {
+		t.Errorf("with --allow-missing: got error %v and warnings %q, want only the warning %q", err, &warnings, want)
+	}
+
+	if err := Rank(t.Output(), runs, Order{}, "name"); err != nil {
+		t.Errorf("without --sort-by: got error %v, want none", err)
+	}
+}
