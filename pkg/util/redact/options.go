@@ -9,6 +9,9 @@ import (
 const servicePattern = `(anthropic|aws|azure|clearml|comet|discord|gcp|gcs|gemini|gh|git|github|gitlab|google|hf|hub|huggingface|` +
 	`jupyter|kaggle|minio|mlflow|modelscope|neptune|ngc|openai|s3|slack|swanlab|telegram|vault|wandb)`
 
+// assignmentsPattern matches the start of a command, up to the last of its leading variables, as in "export a=1 b=2".
+const assignmentsPattern = `([\n;&|]|\b(export|env|local))([ \t]*\w+=\S*)*`
+
 var (
 	// keyOrTokenRegexp matches the two words that training code also uses for its data.
 	keyOrTokenRegexp = regexp.MustCompile(`(?i)keys?|token`)
@@ -27,7 +30,7 @@ var (
 
 	// variablePositionRegexp matches the text before an environment variable in a command line, or
 	// before a name in code or in a URL.
-	variablePositionRegexp = regexp.MustCompile(`([^ +']|([\n;&|(,]|\b(export|env|local|[A-Z][A-Z\d_]*=\S*)|-e)[ \t]*'?|^[ \t]*'?)$`)
+	variablePositionRegexp = regexp.MustCompile(`([^ +']|(` + assignmentsPattern + `|[(,]|\b[A-Z][A-Z\d_]*=\S*|-e)[ \t]*'?|^[ \t]*'?)$`)
 )
 
 // isOrdinaryOption reports whether a flag or a Hydra override only sounds like a credential, as in

@@ -38,7 +38,10 @@ func TestReadableCredentialsStayMasked(t *testing.T) {
 		expectMasked(t, line, want)
 	}
 
-	for _, template := range []string{"my_token=§ train", "ls\n  my_token=§", "https://example.com/?my_token=§", `f(1, my_token="§")`} {
+	for _, template := range []string{
+		"my_token=§ train", "ls\n  my_token=§", "https://example.com/?my_token=§", `f(1, my_token="§")`,
+		"export a=1 my_token=§", "ls && a=1 b=2 my_token=§ train",
+	} {
 		expectMasked(t, strings.ReplaceAll(template, "§", "letmein"), strings.ReplaceAll(template, "§", MaskedValue))
 	}
 }
