@@ -120,12 +120,15 @@ func (c *realCluster) run(t *testing.T, args []string, exitCode int, reports ...
 // TestRealCluster finds, opens and compares two deleted TrainJobs that had the same name.
 func TestRealCluster(t *testing.T) {
 	c := startRealCluster(t)
-	many := map[string]string{"loss": "2", markup: "1"}
-	for i := range 12 {
-		many[fmt.Sprintf("accuracy/task%02d", i)] = "0.5"
+	many := func(value string) map[string]string {
+		metrics := map[string]string{"loss": value, markup: value}
+		for i := range 12 {
+			metrics[fmt.Sprintf("accuracy/task%02d", i)] = value
+		}
+		return metrics
 	}
 	diverged := c.run(t, []string{"--input_key=text", "--wandb_key=HIDDEN", markup}, 3,
-		many, map[string]string{"loss": "0.25"}, map[string]string{"loss": "nan"}, map[string]string{"loss": "nan"})
+		many("2"), many("0.25"), map[string]string{"loss": "nan"}, map[string]string{"loss": "nan"})
 	healthy := c.run(t, []string{"--input_key=prompt", "--wandb_key=HIDDEN", markup}, 0,
 		map[string]string{"loss": "1.5"}, map[string]string{"loss": "0.5"}, map[string]string{"eval_loss": "0.75"},
 		map[string]string{"train_runtime": "9"})
@@ -150,10 +153,7 @@ func TestRealCluster(t *testing.T) {
 	expectPage("real-job", "code 3", "Training diverged: loss has been nan since", "last finite value was 0.25",
 		"example.com/llama:v2", "torchrun train.py --input_key=text")
 	expectOnlyText(t, ctx)
-	expectTexts(t, ctx, "#metrics > div > .charts figure:first-child .chart > title, #more-charts summary", "loss over time")
-	if table := evaluate[string](t, ctx, `document.querySelector("#metrics table").textContent`); strings.Count(table, "accuracy/task") != 12 {
-		t.Errorf("got the table %q, want each metric that has one value", table)
-	}
+	expectTexts(t, ctx, "#metrics > div > .charts figure:first-child .chart > title, #more-charts summary", "loss over time", "2 more charts")
 
 	follow(t, ctx, ".labels a")
 	expectTexts(t, ctx, ".jobs .badge", "Complete", "Failed")
