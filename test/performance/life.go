@@ -89,6 +89,11 @@ func (env *environment) measureLife(ctx context.Context, name string, p *process
 	if err != nil {
 		return err
 	}
+	recorder := env.bench.results.recorder("life", name, env.bench.options.life)
+	recordAllocations, err := env.startAllocationCount(ctx, recorder)
+	if err != nil {
+		return err
+	}
 	before, err := env.cpuUsage(p)
 	if err != nil {
 		return err
@@ -111,8 +116,10 @@ func (env *environment) measureLife(ctx context.Context, name string, p *process
 	if err != nil {
 		return err
 	}
+	if err := recordAllocations(n); err != nil {
+		return err
+	}
 
-	recorder := env.bench.results.recorder("life", name, n)
 	recorder.add(lifeRate, "1/s", float64(n)/elapsed.Seconds())
 	recorder.recordCPU(before, after, n)
 	env.recordReadiness(recorder, jobs)

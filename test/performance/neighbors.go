@@ -78,6 +78,15 @@ func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder 
 		}
 	}
 
+	auditLog, err := env.newAuditLog(ctx, command{name: recorder.subjectName}.user())
+	if err != nil {
+		return err
+	}
+	recordAllocations, err := env.startAllocationCount(ctx, recorder)
+	if err != nil {
+		return err
+	}
+
 	jobs := newTrainJobs(namespaces[0], "burst", n)
 	start := time.Now()
 	var burstErr error
@@ -94,6 +103,13 @@ func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder 
 		return err
 	}
 	if err := env.observer.waitForAll(ctx, "JobSets of the neighbors", neighbors, jobSetAt); err != nil {
+		return err
+	}
+	// Statuses and Events follow the last JobSet.
+	if err := auditLog.waitForNoWrites(ctx); err != nil {
+		return err
+	}
+	if err := recordAllocations(len(jobs) + len(neighbors)); err != nil {
 		return err
 	}
 

@@ -56,13 +56,20 @@ func (env *environment) measureQueued(ctx context.Context, name string) error {
 	}
 
 	n := env.bench.options.queued
+	recorder := env.bench.results.recorder("queued", name, n)
+	recordAllocations, err := env.startAllocationCount(ctx, recorder)
+	if err != nil {
+		return err
+	}
 	result, err := env.runSweep(ctx, suspendedJobs("job", n))
 	if err != nil {
 		return err
 	}
+	if err := recordAllocations(n); err != nil {
+		return err
+	}
 	env.bench.logf("%s: %d queued in %v, and resumed in %v", name, n, result.queue.Round(time.Millisecond), result.resume.Round(time.Millisecond))
 
-	recorder := env.bench.results.recorder("queued", name, n)
 	recorder.recordDuration("create to a quiet cluster", result.queue)
 	recorder.add("writes in the cluster while suspended", "per TrainJob", float64(result.writes)/float64(n))
 	recorder.recordDuration("resume to all pods ready", result.resume)
