@@ -17,7 +17,7 @@ spec:
         scope: Namespaced
   validations:
     # The CRD accepts the removal of a TTL, because Kueue drops the field, but the TTL still applies. If the webhook runs, it
-    # restores the field first, and returns its own warning. See docs/tasks/deadlines.md.
+    # restores the field first, and returns its own warning. See docs/reference/deadlines.md.
     # Until the controller has recorded the TTL in the status, removing the field does remove the TTL.
     - expression: >-
         !oldObject.?spec.ttlSecondsAfterFinished.hasValue() || object.?spec.ttlSecondsAfterFinished.hasValue() ||

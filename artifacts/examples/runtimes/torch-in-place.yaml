@@ -1,5 +1,5 @@
 # PyTorch whose containers restart in place, so that the pods keep their nodes after a crash.
-# Do not set backoffLimit in its TrainJobs. See docs/tasks/recovery.md.
+# Do not set backoffLimit in its TrainJobs. See docs/reference/recovery.md.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: ClusterTrainingRuntime
 metadata:
