@@ -26,7 +26,7 @@ STYLE = """
 .md-typeset td:first-child > code:first-child { white-space: nowrap; }
 """
 
-# Gives the diagrams the colors of the light or dark palette. The theme tries to do so with the option themeCSS,
+# Gives flowcharts the colors of the light or dark palette. The theme tries to do so with the option themeCSS,
 # which Mermaid 13 has replaced with these variables.
 MERMAID_STYLE = """
 .mermaid {
@@ -37,8 +37,6 @@ MERMAID_STYLE = """
   --mermaid-primaryColor: var(--md-code-bg-color);
   --mermaid-mainBkg: var(--md-code-bg-color);
   --mermaid-edgeLabelBackground: var(--md-default-bg-color);
-  --mermaid-noteBkgColor: var(--md-code-bg-color);
-  --mermaid-noteTextColor: var(--md-code-fg-color);
 }
 """
 
