@@ -1,5 +1,5 @@
 # Kubernetes stores managedFields that are nested almost as deeply as its JSON parser allows. A list adds more levels, so
-# one such object makes its kind unlistable in all namespaces. See docs/admin/security.md.
+# one such object makes its kind unlistable in all namespaces. See docs/reference/security.md#admission-policies.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

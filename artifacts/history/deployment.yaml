@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: trainjob-history
 spec:
-  # More than one replica requires PostgreSQL. See docs/admin/history.md.
+  # More than one replica requires PostgreSQL. See docs/reference/history.md#options.
   replicas: 1
   revisionHistoryLimit: 3
   selector:

@@ -1,6 +1,6 @@
 # PyTorch with elastic torchrun: you can change the number of nodes while the TrainJob runs,
 # and training continues when a pod is lost. Scaling requires JobSet's ElasticJobSet feature
-# gate. See docs/admin/kueue.md#gang-scheduling.
+# gate. See docs/tasks/elastic.md.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: ClusterTrainingRuntime
 metadata:

@@ -1,5 +1,5 @@
 # Restricts ingress to the controller. Egress is not restricted: the controller connects only to the
-# API server, whose address depends on the cluster. See docs/getting-started/installation.md#kustomize for an egress policy.
+# API server, whose address depends on the cluster. See docs/reference/installation.md#restrict-egress for an egress policy.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

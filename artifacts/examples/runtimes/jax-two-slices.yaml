@@ -1,4 +1,4 @@
-# JAX on two TPU slices, with one Job for each slice. See docs/tasks/data.md#request-gpus.
+# JAX on two TPU slices, with one Job for each slice. See docs/tasks/data.md#run-on-several-slices.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: TrainingRuntime
 metadata:

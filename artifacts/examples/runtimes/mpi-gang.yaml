@@ -1,5 +1,5 @@
 # The bundled DeepSpeed runtime, changed so that Volcano schedules the launcher and its workers as
-# one gang. See docs/admin/kueue.md#gang-scheduling.
+# one gang. See docs/admin/kueue.md#mpi-runtimes.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: TrainingRuntime
 metadata:

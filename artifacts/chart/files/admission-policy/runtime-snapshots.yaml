@@ -1,5 +1,5 @@
 # The controller runs the runtime in the snapshot that a TrainJob owns, and training pods run the worker hook. This policy
-# prevents users who can write ConfigMaps from forging or modifying either. See docs/admin/security.md.
+# prevents users who can write ConfigMaps from forging or modifying either. See docs/reference/security.md#admission-policies.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

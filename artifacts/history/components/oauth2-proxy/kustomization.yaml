@@ -1,6 +1,6 @@
 # Signs browser users in with the cluster's OIDC provider, and forwards their ID token to the history server.
 # Requires components/tls, a Secret named trainjob-history-oidc, and an Ingress or Gateway that terminates TLS
-# in front of port 80 of the Service. See docs/admin/history.md#control-access.
+# in front of port 80 of the Service. See docs/admin/history.md#sign-in-from-a-browser.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
