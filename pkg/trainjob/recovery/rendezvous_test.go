@@ -140,6 +140,26 @@ func TestWaitingPodTakesTheNodeOfItsPeer(t *testing.T) {
 	})
 }
 
+func TestFreedNodeIsNotBlamed(t *testing.T) {
+	boundAt := func(second int) func(*corev1.Pod) {
+		return func(pod *corev1.Pod) {
+			pod.Spec.NodeName = "node-p0"
+			pod.Status = corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{
+				{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: timeAt(second)},
+			}}
+		}
+	}
+
+	for second, want := range map[int]string{
+		5:   "The pod was still waiting for its container to be created (pod 1, node node-p0)",
+		900: "The pod was still waiting for a node (pod 1)",
+	} {
+		w := newWorld(neverReady, withoutRetries, pod("p1", boundAt(second)), pod("p0", timedOut), synced(900),
+			pod("p1", deleted(901)), synced(901), failedAt(902), synced(903))
+		expect(t, "recorded cause", want, w.job.Status.Attempts[0].Message)
+	}
+}
+
 func TestReplacementIsNoMissingPeer(t *testing.T) {
 	const counted = "Restart Error/Error p0 counted"
 	crash := func(name string) option { return pod(name, exited(1, 95), ranSince(5)) }
