@@ -16,6 +16,10 @@ type target struct {
 var targets = []target{
 	// A read of the runtime, a snapshot, a JobSet, two Events and three to four statuses. The bound tolerates occasional conflicts.
 	{scenario: "life", metric: lifeRequests, bound: 9.9},
+	// One more status write adds 1.6 MiB. These three bounds are about 3% above the results with Kubernetes 1.34.
+	{scenario: "life", metric: apiServerAllocations, bound: 32},
+	{scenario: "queued", metric: apiServerAllocations, bound: 21},
+	{scenario: "neighbors", metric: apiServerAllocations, bound: 4.25},
 	// The state follows the pods, and does not wait for JobSet.
 	{scenario: "life", metric: runningDelayShare, bound: 20},
 	{scenario: "scale", metric: peakMemory, bound: 1280 << 20 / 1e6},
