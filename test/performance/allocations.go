@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// apiServerAllocations is the memory that the API server allocates for all of its clients. It shows small changes in
-	// the API server's work, because it varies by about 1% between equal runs, whereas CPU time varies by a third.
+	// apiServerAllocations is the memory that the API server allocates for all of its clients. Unlike CPU time, it is
+	// the same for the same requests. It falls if controllers are so far behind that they skip status writes.
 	apiServerAllocations = "API server allocations"
 
 	allocatedBytesMetric = "go_memstats_alloc_bytes_total"

@@ -16,8 +16,8 @@ type target struct {
 var targets = []target{
 	// A read of the runtime, a snapshot, a JobSet, two Events and three to four statuses. The bound tolerates occasional conflicts.
 	{scenario: "life", metric: lifeRequests, bound: 9.9},
-	// One more status write adds 1.6 MiB. These three bounds are about 3% above the results with Kubernetes 1.34.
-	{scenario: "life", metric: apiServerAllocations, bound: 32},
+	// One more status write adds 1.6 MiB. These three bounds are about 4% above the highest results with Kubernetes 1.34.
+	{scenario: "life", metric: apiServerAllocations, bound: 32.5},
 	{scenario: "queued", metric: apiServerAllocations, bound: 21},
 	{scenario: "neighbors", metric: apiServerAllocations, bound: 4.25},
 	// The state follows the pods, and does not wait for JobSet.

@@ -120,3 +120,15 @@ func TestStatusIgnoresJobSetWithoutNews(t *testing.T) {
 	job.Status = *Next(job, completed, builders.Time(2))
 	expectEqual(t, "status until JobSet completes too", &job.Status, Next(job, completed, builders.Time(3)))
 }
+
+func TestIncompleteJobOfFinishedTrainJobIsInactive(t *testing.T) {
+	job := newJob()
+	observed := Observed{
+		JobSet:   makeJobSet(jobset.ReplicatedJobStatus{Name: "train", Ready: 1}),
+		Pods:     trainjob.PodSummary{Succeeded: map[string]int32{"train": 4}},
+		Decision: recovery.Decision{Action: recovery.ActionComplete, Reason: trainjob.ReasonAllJobsCompleted},
+	}
+	job.Status = *Next(job, observed, builders.Epoch)
+
+	expectEqual(t, "jobsStatus", []trainer.JobStatus{{Name: "train", Ready: 1}}, jobsStatus(job, observed))
+}
