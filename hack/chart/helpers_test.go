@@ -49,7 +49,7 @@ func (h template) run(t *testing.T) (*helmrelease.Release, error) {
 	install := action.NewInstall(action.NewConfiguration())
 	install.ReleaseName, install.Namespace = "test", cmp.Or(h.namespace, defaultNamespace)
 	install.Replace, install.DryRunStrategy = true, action.DryRunClient
-	install.KubeVersion = &common.KubeVersion{Version: "v1.37.0", Major: "1", Minor: "37"}
+	install.KubeVersion = &common.KubeVersion{Version: "v1.38.0", Major: "1", Minor: "38"}
 	result, err := install.Run(h.chart, values)
 	if err != nil {
 		return nil, err

@@ -20,7 +20,6 @@ var (
 	sharingModules = []string{
 		"hack/chart",
 		"hack/cluster/coredns",
-		"hack/cluster/jobset",
 		"hack/cluster/kubernetes",
 		"hack/cluster/kwok",
 		"hack/tools",

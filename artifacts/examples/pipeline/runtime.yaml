@@ -43,7 +43,7 @@ spec:
                 restartPolicy: Never
                 containers:
                 - name: dataset-initializer
-                  image: docker.io/library/python:3.13-slim
+                  image: docker.io/library/python:3.15-slim
                   terminationMessagePolicy: FallbackToLogsOnError
                   command:
                   - python3
@@ -87,7 +87,7 @@ spec:
                 restartPolicy: Never
                 containers:
                 - name: upload
-                  image: docker.io/library/python:3.13-slim
+                  image: docker.io/library/python:3.15-slim
                   terminationMessagePolicy: FallbackToLogsOnError
                   env:
                   - name: UPLOAD_URL

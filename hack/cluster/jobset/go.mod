@@ -1,5 +1,5 @@
 // Pins the JobSet controller for the local control plane. See docs/development/testing.md#local-cluster.
-// This is a separate module because it needs controller-runtime. Keep its libraries at the versions of the main module.
+// This is a separate module because it needs controller-runtime, and does not compile with the Kubernetes libraries of the main module.
 module github.com/trainjob/controller/hack/cluster/jobset
 
 go 1.27.0
@@ -98,7 +98,7 @@ require (
 	k8s.io/utils v0.0.0-20261209134722-0fdc4ec4e9cd // indirect
 	sigs.k8s.io/apiserver-network-proxy/konnectivity-client v0.36.0 // indirect
 	sigs.k8s.io/controller-runtime v0.25.3 // indirect
-	sigs.k8s.io/jobset v0.13.0 // indirect
+	sigs.k8s.io/jobset v0.13.1 // indirect
 	sigs.k8s.io/json v0.0.0-20260909141634-11ed52e25bc5 // indirect
 	sigs.k8s.io/randfill v1.0.0 // indirect
 	sigs.k8s.io/structured-merge-diff/v6 v6.4.2 // indirect

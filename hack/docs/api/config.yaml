@@ -5,7 +5,7 @@ processor:
   ignoreFields:
   - TypeMeta$
 render:
-  kubernetesVersion: "1.37"
+  kubernetesVersion: "1.38"
   knownTypes:
   - name: JobSetSpec
     package: sigs.k8s.io/jobset/api/jobset/v1alpha2

@@ -32,7 +32,7 @@ var targets = []target{
 	{string(APIServer), "kubernetes", "k8s.io/kubernetes/cmd/kube-apiserver", "4 minutes"},
 	{string(ControllerManager), "kubernetes", "k8s.io/kubernetes/cmd/kube-controller-manager", "2 minutes"},
 	{string(Scheduler), "kubernetes", "k8s.io/kubernetes/cmd/kube-scheduler", "15 seconds"},
-	{string(JobSet), "jobset", "sigs.k8s.io/jobset", "1 minute"},
+	{string(JobSet), "jobset", "sigs.k8s.io/jobset", "3 minutes"},
 	{string(Kueue), "kueue", "sigs.k8s.io/kueue/cmd/kueue", "4 minutes"},
 	{string(Kwok), "kwok", "sigs.k8s.io/kwok/cmd/kwok", "30 seconds"},
 	{kubectl, "kubernetes", "k8s.io/kubernetes/cmd/kubectl", "30 seconds"},
@@ -45,6 +45,7 @@ var targets = []target{
 // a third of the time. Omit large packages that the main module uses at the same version, or they would be compiled twice.
 var noInlinePackages = map[string][]string{
 	"kubernetes": {"k8s.io/kubernetes/..."},
+	"jobset":     {"k8s.io/...", "sigs.k8s.io/..."},
 	"kueue":      {"k8s.io/...", "sigs.k8s.io/...", "github.com/kubeflow/...", "github.com/ray-project/..."},
 }
 
@@ -58,7 +59,7 @@ var copiedManifests = []struct{ module, path, from, to string }{
 }
 
 // kubernetesVersion must match hack/cluster/kubernetes/go.mod. TestGoModKubernetesVersion checks this.
-const kubernetesVersion = "v1.37.3"
+const kubernetesVersion = "v1.38.0"
 
 // Build builds the named binaries from source unless they are cached, and returns the cache directory. It writes
 // progress to out. Concurrent calls, including from other processes, build each binary once.

@@ -12,7 +12,7 @@ patches:
       path: /spec/template/spec/containers/-
       value:
         name: oauth2-proxy
-        image: quay.io/oauth2-proxy/oauth2-proxy:v7.15.1
+        image: quay.io/oauth2-proxy/oauth2-proxy:v7.15.6
         args:
         - --http-address=:4180
         - --provider=oidc

@@ -10,11 +10,11 @@ import (
 
 // Interface provides access to all the informers in this group version.
 type Interface interface {
-	// ClusterTrainingRuntimes returns a ClusterTrainingRuntimeInformer.
+	// ClusterTrainingRuntimes returns a TypedClusterTrainingRuntimeInformer.
 	ClusterTrainingRuntimes() TypedClusterTrainingRuntimeInformer
-	// TrainJobs returns a TrainJobInformer.
+	// TrainJobs returns a TypedTrainJobInformer.
 	TrainJobs() TypedTrainJobInformer
-	// TrainingRuntimes returns a TrainingRuntimeInformer.
+	// TrainingRuntimes returns a TypedTrainingRuntimeInformer.
 	TrainingRuntimes() TypedTrainingRuntimeInformer
 }
 

@@ -27,6 +27,7 @@ type ClusterTrainingRuntimeInterface interface {
 	Create(ctx context.Context, clusterTrainingRuntime *trainerv1alpha1.ClusterTrainingRuntime, opts v1.CreateOptions) (*trainerv1alpha1.ClusterTrainingRuntime, error)
 	Update(ctx context.Context, clusterTrainingRuntime *trainerv1alpha1.ClusterTrainingRuntime, opts v1.UpdateOptions) (*trainerv1alpha1.ClusterTrainingRuntime, error)
 	Delete(ctx context.Context, name string, opts v1.DeleteOptions) error
+	DeleteWithResult(ctx context.Context, name string, opts v1.DeleteOptions) (v1.APIResult, error)
 	DeleteCollection(ctx context.Context, opts v1.DeleteOptions, listOpts v1.ListOptions) error
 	Get(ctx context.Context, name string, opts v1.GetOptions) (*trainerv1alpha1.ClusterTrainingRuntime, error)
 	List(ctx context.Context, opts v1.ListOptions) (*trainerv1alpha1.ClusterTrainingRuntimeList, error)

@@ -27,6 +27,7 @@ type TrainingRuntimeInterface interface {
 	Create(ctx context.Context, trainingRuntime *trainerv1alpha1.TrainingRuntime, opts v1.CreateOptions) (*trainerv1alpha1.TrainingRuntime, error)
 	Update(ctx context.Context, trainingRuntime *trainerv1alpha1.TrainingRuntime, opts v1.UpdateOptions) (*trainerv1alpha1.TrainingRuntime, error)
 	Delete(ctx context.Context, name string, opts v1.DeleteOptions) error
+	DeleteWithResult(ctx context.Context, name string, opts v1.DeleteOptions) (v1.APIResult, error)
 	DeleteCollection(ctx context.Context, opts v1.DeleteOptions, listOpts v1.ListOptions) error
 	Get(ctx context.Context, name string, opts v1.GetOptions) (*trainerv1alpha1.TrainingRuntime, error)
 	List(ctx context.Context, opts v1.ListOptions) (*trainerv1alpha1.TrainingRuntimeList, error)

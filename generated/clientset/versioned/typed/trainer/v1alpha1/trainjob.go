@@ -29,6 +29,7 @@ type TrainJobInterface interface {
 	// Add a +genclient:noStatus comment above the type to avoid generating UpdateStatus().
 	UpdateStatus(ctx context.Context, trainJob *trainerv1alpha1.TrainJob, opts v1.UpdateOptions) (*trainerv1alpha1.TrainJob, error)
 	Delete(ctx context.Context, name string, opts v1.DeleteOptions) error
+	DeleteWithResult(ctx context.Context, name string, opts v1.DeleteOptions) (v1.APIResult, error)
 	DeleteCollection(ctx context.Context, opts v1.DeleteOptions, listOpts v1.ListOptions) error
 	Get(ctx context.Context, name string, opts v1.GetOptions) (*trainerv1alpha1.TrainJob, error)
 	List(ctx context.Context, opts v1.ListOptions) (*trainerv1alpha1.TrainJobList, error)
