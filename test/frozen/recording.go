@@ -37,21 +37,31 @@ func testdata() string {
 func ForEachRecording(t *testing.T, test func(*testing.T, Recording)) {
 	t.Helper()
 
+	for _, recording := range ListRecordings(t) {
+		t.Run(string(recording), func(t *testing.T) { test(t, recording) })
+	}
+}
+
+// ListRecordings returns all recordings. It fails the test if there is none.
+func ListRecordings(t *testing.T) []Recording {
+	t.Helper()
+
 	entries, err := os.ReadDir(testdata())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	found := false
+	var recordings []Recording
 	for _, entry := range entries {
 		if entry.IsDir() {
-			found = true
-			t.Run(entry.Name(), func(t *testing.T) { test(t, Recording(entry.Name())) })
+			recordings = append(recordings, Recording(entry.Name()))
 		}
 	}
-	if !found {
+	if len(recordings) == 0 {
 		t.Fatalf("%s has no recording", testdata())
 	}
+
+	return recordings
 }
 
 // Read returns the uncompressed content of a file.

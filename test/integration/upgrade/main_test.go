@@ -14,6 +14,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
+	harness.SetParallelism(20) // The tests mostly wait.
 	os.Exit(harness.MainWithSetup(m, cluster.FullStack(), &env, setUp))
 }
 

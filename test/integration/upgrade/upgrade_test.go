@@ -26,48 +26,64 @@ type upgraded struct {
 	user      plugin.User
 }
 
+// Each recording has its own namespace, so one controller continues all of them at once.
 func TestFrozenTrainJobs(t *testing.T) {
-	frozen.ForEachRecording(t, func(t *testing.T, recording frozen.Recording) {
-		u := restore(t, recording)
-		startController(t, env.Binary)
+	recordings := restore(t, frozen.ListRecordings(t))
+	startController(t, env.Binary)
 
+	for _, u := range recordings {
 		// Only the snapshots still have the image that the TrainJobs started with.
 		env.Kubectl(t, "-n", u.namespace, "patch", "trainingruntime", harness.RuntimeName, "--type=json", "-p",
 			`[{"op": "replace", "path": "/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image", "value": "edited"}]`)
-		env.WaitForCaches(t)
+	}
+	env.WaitForCaches(t)
 
+	for _, u := range recordings {
 		for name, test := range map[string]func(*testing.T){
 			"a running TrainJob completes with its JobSet and pods": u.testRunning,
 			"a suspended TrainJob resumes from its snapshot":        u.testSuspended,
 			"a restarted TrainJob keeps its failures and logs":      u.testRestarted,
 			"finished TrainJobs stay as they are":                   u.testFinished,
 		} {
-			t.Run(name, func(t *testing.T) {
+			t.Run(string(u.recording)+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				test(t)
 			})
 		}
-	})
+	}
 }
 
-// restore writes a recording to etcd, and checks that the API server serves it whole with today's CRDs.
-func restore(t *testing.T, recording frozen.Recording) upgraded {
-	u := upgraded{recording: recording}
+// restore writes recordings to etcd, and checks that the API server serves them whole with today's CRDs.
+func restore(t *testing.T, recordings []frozen.Recording) []upgraded {
+	var restored []upgraded
 	values := map[string][]byte{}
-	for _, object := range recording.Objects(t) {
-		if object.GetKind() == "Namespace" {
-			u.namespace = object.GetName()
+	for _, recording := range recordings {
+		u := upgraded{recording: recording}
+		for _, object := range recording.Objects(t) {
+			if object.GetKind() == "Namespace" {
+				u.namespace = object.GetName()
+			}
+
+			object.SetResourceVersion("")
+			value, err := json.Marshal(object.Object)
+			harness.Must(t, err)
+			values[etcdKey(&object)] = value
 		}
 
-		object.SetResourceVersion("")
-		value, err := json.Marshal(object.Object)
-		harness.Must(t, err)
-		values[etcdKey(&object)] = value
+		u.user = plugin.User{Kubeconfig: env.Cluster.Kubeconfig(), Namespace: u.namespace, Timeout: harness.Timeout}
+		restored = append(restored, u)
 	}
 	harness.Must(t, env.Cluster.Restore(t.Context(), values))
-	u.user = plugin.User{Kubeconfig: env.Cluster.Kubeconfig(), Namespace: u.namespace, Timeout: harness.Timeout}
 
-	for _, stored := range recording.Objects(t) {
+	for _, u := range restored {
+		u.expectServedWhole(t)
+	}
+
+	return restored
+}
+
+func (u upgraded) expectServedWhole(t *testing.T) {
+	for _, stored := range u.recording.Objects(t) {
 		if stored.GroupVersionKind().Group != trainer.GroupName {
 			continue
 		}
@@ -75,10 +91,8 @@ func restore(t *testing.T, recording frozen.Recording) upgraded {
 		served, err := env.Dynamic.Resource(resource).Namespace(u.namespace).Get(t.Context(), stored.GetName(), metav1.GetOptions{})
 		harness.Must(t, err)
 		stored.SetResourceVersion("")
-		frozen.ExpectWhole(t, stored.GetKind()+" "+stored.GetName(), stored.Object, served.Object)
+		frozen.ExpectWhole(t, fmt.Sprintf("%s %s/%s", stored.GetKind(), u.namespace, stored.GetName()), stored.Object, served.Object)
 	}
-
-	return u
 }
 
 // etcdKey returns the key under which the API server stores an object.

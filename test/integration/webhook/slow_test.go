@@ -75,11 +75,7 @@ func TestSlowClients(t *testing.T) {
 				}
 			}
 
-			grown := env.Controller.PeakMemory(t) - before
-			t.Logf("Peak RSS grew by %d MiB from %d MiB", grown>>20, before>>20)
-			if grown > 160<<20 && !harness.RaceEnabled {
-				t.Errorf("peak RSS grew by %d MiB, want about 128 MiB at most", grown>>20)
-			}
+			env.Controller.ExpectBoundedMemory(t, before)
 		})
 	}
 }

@@ -22,8 +22,7 @@ func AttackerDialer(t *testing.T) *net.Dialer {
 }
 
 // FloodHandshakes opens thousands of connections to one of the controller's TLS ports and sends an incomplete 64 KiB
-// ClientHello on each. It calls expectServed during and after the flood, and fails the test if the process's peak memory
-// usage grows by more than 160 MiB. The race detector increases memory usage, so the limit is higher when it is enabled.
+// ClientHello on each. It calls expectServed during and after the flood, and then ExpectBoundedMemory.
 func (c *Controller) FloodHandshakes(t *testing.T, address string, expectServed func()) {
 	t.Helper()
 	dialer := AttackerDialer(t)
@@ -42,10 +41,19 @@ func (c *Controller) FloodHandshakes(t *testing.T, address string, expectServed 
 			expectServed()
 		}
 	}
-	after := c.PeakMemory(t)
-	t.Logf("Peak RSS: %d MiB before and %d MiB after %d unfinished handshakes", before>>20, after>>20, connections)
-	if limit := map[bool]int{false: 160 << 20, true: 800 << 20}[RaceEnabled]; after-before > limit {
-		t.Errorf("peak RSS grew by %d MiB, want at most %d MiB", (after-before)>>20, limit>>20)
+	c.ExpectBoundedMemory(t, before)
+}
+
+// ExpectBoundedMemory fails the test if PeakMemory has grown by more than 160 MiB. The race detector multiplies
+// memory usage, so only a run without it, as in CI, checks the limit.
+func (c *Controller) ExpectBoundedMemory(t *testing.T, before int) {
+	t.Helper()
+	const limit = 160 << 20
+
+	grown := c.PeakMemory(t) - before
+	t.Logf("Peak RSS grew by %d MiB from %d MiB", grown>>20, before>>20)
+	if grown > limit && !RaceEnabled {
+		t.Errorf("peak RSS grew by %d MiB, want at most %d MiB", grown>>20, limit>>20)
 	}
 }
 
