@@ -26,6 +26,7 @@ const (
 	EventStalled                  = "Stalled"
 	EventStatusUpdateFailed       = "StatusUpdateFailed"
 	EventTTLExpired               = "TTLExpired"
+	EventTrainedApart             = "TrainedApart"
 	EventUndecodable              = "Undecodable"
 	EventValidationWarning        = "ValidationWarning"
 	EventWorkerHookInvalid        = "WorkerHookInvalid"

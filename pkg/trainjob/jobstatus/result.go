@@ -62,11 +62,12 @@ func hasTrainerJobSucceeded(observed Observed, status *trainer.TrainJobStatus) b
 	return jobs.Succeeded >= rjob.Replicas && !observed.Pods.Interrupted.Has(rjob.Name)
 }
 
-// ResultWarning returns what the result lacks if a status update confirms training, and "" otherwise.
-func ResultWarning(old, next *trainer.TrainJobStatus, observed Observed) string {
+// ConfirmedResult returns the result of training if a status update confirms that training has
+// succeeded. Otherwise, it returns an empty result.
+func ConfirmedResult(old, next *trainer.TrainJobStatus, observed Observed) results.Result {
 	if observed.Pods.Result == nil || hasTrainerJobSucceeded(observed, old) || !hasTrainerJobSucceeded(observed, next) {
-		return ""
+		return results.Result{}
 	}
 
-	return observed.Pods.Result.Warning
+	return *observed.Pods.Result
 }

@@ -23,12 +23,18 @@ type Result struct {
 	Metrics []trainer.Metric
 	// Warning describes what Metrics lacks, or is "". It has no secrets or control characters.
 	Warning string
+	// TrainedApart is true if the workers have run optimizer steps without a process group.
+	TrainedApart bool
 }
 
 // Parse returns the last result in a termination message, or nil if it has none. It keeps the values that
 // precede an error, because the kubelet cuts off the end of a message that exceeds its share of the pod's limit.
 func Parse(message string) *Result {
+	_, trainedApart := termination.CutApart(message)
 	_, rest, found := strings.CutLast(message, header)
+	if !found && trainedApart {
+		return &Result{TrainedApart: true}
+	}
 	if !found {
 		return nil
 	}
@@ -48,7 +54,11 @@ func Parse(message string) *Result {
 			"write a shorter JSON object on the line after %s", len(metrics), header))
 	}
 
-	return &Result{Metrics: metrics, Warning: strings.Clone(textutil.TruncateMiddle(redact.Sanitize(strings.Join(problems, "; "))))}
+	return &Result{
+		Metrics:      metrics,
+		Warning:      strings.Clone(textutil.TruncateMiddle(redact.Sanitize(strings.Join(problems, "; ")))),
+		TrainedApart: trainedApart,
+	}
 }
 
 // parseObject returns the numbers in a JSON object, and the names of those that it omits. Without any

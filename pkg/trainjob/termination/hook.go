@@ -12,6 +12,13 @@ const (
 	maxHookHeaderBytes = 256
 )
 
+// apartLine starts the message of a pod whose workers have each trained a model of their own.
+const apartLine = "trainjob-apart/v1\n"
+
+// CutApart returns a termination message without the worker hook's line about workers that have
+// trained without a process group, and reports whether it had that line.
+func CutApart(message string) (rest string, found bool) { return strings.CutPrefix(message, apartLine) }
+
 // Kind is the type of a HookResult.
 type Kind string
 
