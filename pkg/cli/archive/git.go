@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -21,10 +22,14 @@ import (
 const (
 	gitTimeout        = 30 * time.Second
 	maxGitOutputBytes = 256 << 20
+	maxGitErrorBytes  = 1 << 20
 )
 
+// noRepositoryRegexp matches git's errors for a .git that is only a remnant, as in the copy of a submodule.
+var noRepositoryRegexp = regexp.MustCompile(`not a git repository|invalid gitfile format|no path in gitfile`)
+
 // checkout is what git has recorded about a working tree. It is empty if git is not installed or
-// cannot read the repository.
+// finds no repository.
 type checkout struct {
 	// excludeFile is the path of info/exclude, which a worktree or a submodule keeps elsewhere.
 	excludeFile string
@@ -47,15 +52,21 @@ func (c checkout) isRead() bool { return c.excludeFile != "" }
 // object, or compares a file. So git sees that configuration only to locate the repository and
 // to print settings. It reads the rest with an empty common directory, which is where it looks for the
 // configuration and the hooks, and never compares files.
-func readCheckout(ctx context.Context, root string, s spelling) checkout {
+//
+// It returns an error if git finds a repository and refuses to read it, as when another user owns it.
+// Tracked files would otherwise look ignored.
+func readCheckout(ctx context.Context, root string, s spelling) (checkout, error) {
 	c := checkout{tracked: sets.New[string](), committed: map[string]string{}, submodules: sets.New[string]()}
 	locate := func(args ...string) string {
 		return strings.TrimSuffix(git(ctx, root, nil, append([]string{"rev-parse"}, args...)...), "\n")
 	}
 
-	gitDir := locate("--absolute-git-dir")
-	if gitDir == "" {
-		return c
+	gitDir, message := runGit(ctx, root, []string{"LC_ALL=C"}, "rev-parse", "--absolute-git-dir")
+	if message != "" && !noRepositoryRegexp.MatchString(message) {
+		return c, fmt.Errorf("git cannot read the repository in %s, so it is unknown which files to upload:\n%s", root, message)
+	}
+	if gitDir = strings.TrimSuffix(gitDir, "\n"); gitDir == "" {
+		return c, nil
 	}
 
 	commonDir := locate("--git-common-dir")
@@ -69,7 +80,7 @@ func readCheckout(ctx context.Context, root string, s spelling) checkout {
 	empty, err := newCommonDir(locate("--show-object-format") == "sha256")
 	defer os.RemoveAll(empty)
 	if err != nil {
-		return c
+		return c, nil
 	}
 
 	env := []string{"GIT_DIR=" + gitDir, "GIT_COMMON_DIR=" + empty, "GIT_OBJECT_DIRECTORY=" + filepath.Join(commonDir, "objects")}
@@ -87,7 +98,7 @@ func readCheckout(ctx context.Context, root string, s spelling) checkout {
 		}
 	}
 
-	return c
+	return c, nil
 }
 
 // newCommonDir creates a temporary directory with the least that git expects of a repository.
@@ -111,6 +122,13 @@ func newCommonDir(usesSHA256 bool) (string, error) {
 
 // git returns the output of a git command with additional environment variables, or "" if it fails.
 func git(ctx context.Context, dir string, env []string, args ...string) string {
+	output, _ := runGit(ctx, dir, env, args...)
+
+	return output
+}
+
+// runGit is like git, but also returns the message with which git has ended at a fatal error.
+func runGit(ctx context.Context, dir string, env []string, args ...string) (output, fatal string) {
 	ctx, cancel := context.WithTimeout(ctx, gitTimeout)
 	defer cancel()
 
@@ -119,12 +137,19 @@ func git(ctx context.Context, dir string, env []string, args ...string) string {
 	cmd := exec.CommandContext(ctx, "git", append([]string{"-C", dir, "-c", "core.fsmonitor="}, args...)...)
 	cmd.Env = append(os.Environ(), env...)
 	out := &limitedBuffer{limit: maxGitOutputBytes}
+	errOut := &limitedBuffer{limit: maxGitErrorBytes}
 	cmd.Stdout = out
-	if cmd.Run() != nil {
-		return ""
+	cmd.Stderr = errOut
+
+	const exitFatal = 128
+	switch err := cmd.Run(); {
+	case err == nil:
+		return out.data.String(), ""
+	case cmd.ProcessState.ExitCode() == exitFatal:
+		return "", strings.TrimSpace(errOut.data.String())
 	}
 
-	return out.data.String()
+	return "", ""
 }
 
 // readSpelling returns the settings of the repository at root, or else the user's.

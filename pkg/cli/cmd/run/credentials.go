@@ -165,6 +165,27 @@ func moveCredentials(job *trainer.TrainJob, secretName string, credentials map[s
 	return data
 }
 
+// listCredentials returns the names of the environment variables whose values the launcher must mask.
+// moved holds the values in the run's Secret, which also has copied ones that are no credentials.
+func listCredentials(job *trainer.TrainJob, moved map[string]string) []string {
+	// The value in a Secret of the user is unknown, so the name decides.
+	const generatedValue = "x7Kq2mVb9ZpT4wLs"
+
+	var names []string
+	for _, env := range job.Spec.Trainer.Env {
+		value, isMoved := moved[env.Name]
+		isFromSecret := env.ValueFrom != nil && env.ValueFrom.SecretKeyRef != nil
+		switch {
+		case isArgumentEnv(env), isMoved && looksLikeCredential(env.Name, value):
+			names = append(names, env.Name)
+		case !isMoved && isFromSecret && redact.IsCredentialVariable(env.Name, generatedValue):
+			names = append(names, env.Name)
+		}
+	}
+
+	return names
+}
+
 // findCredentials returns the environment variables that moveCredentials has replaced. They share
 // their references with the TrainJob.
 func findCredentials(job *trainer.TrainJob) []corev1.EnvVar {

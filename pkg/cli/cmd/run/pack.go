@@ -11,6 +11,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/cli/archive"
 	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/cli/project"
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
@@ -28,6 +29,8 @@ type packedCode struct {
 	*archive.Archive
 	directory *archive.Directory
 	place     codePlace
+	// project is nil unless the directory declares one.
+	project *launch.Project
 	// isReused is true if the claim had the archive before this run.
 	isReused bool
 }
@@ -47,6 +50,7 @@ func (o *runOptions) pack(ctx context.Context, program *launch.Program) (*packed
 	defer func() { // Pack can find more keys.
 		o.printOmitted("hidden files and keys", directory.Withheld)
 		o.printOmitted("results that cp has fetched", directory.Fetched)
+		o.printIgnored(directory)
 	}()
 
 	switch {
@@ -73,6 +77,10 @@ func (o *runOptions) pack(ctx context.Context, program *launch.Program) (*packed
 
 	for _, warning := range directory.DescribeMissing() {
 		fmt.Fprintln(o.ErrOut, "Warning:", warning)
+	}
+
+	if code.project, err = project.Read(os.DirFS(o.dir), directory.Contains); err != nil {
+		o.Stderr.Printf("Warning: %v. If the project's package is also installed, that copy runs: to prevent that, set PYTHONPATH with -e\n", err)
 	}
 
 	return code, nil

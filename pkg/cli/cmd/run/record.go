@@ -32,6 +32,7 @@ func describeRun(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) {
 		return
 	}
 
+	settings.Namespace = job.Namespace
 	settings.Env = publicEnv(job.Spec.Trainer.Env)
 	settings.Labels = map[string]string{}
 	for key, value := range job.Labels {

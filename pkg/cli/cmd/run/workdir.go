@@ -15,6 +15,7 @@ import (
 	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/cli/workdir"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // generateDirName returns a new directory each time. A deleted TrainJob of the same name may have
@@ -62,6 +63,45 @@ func (p *plan) writableClaimMounts() []corev1.VolumeMount {
 	mounts := slices.Concat(p.node().VolumeMounts, p.patch.Containers[0].VolumeMounts)
 
 	return slices.DeleteFunc(mounts, func(mount corev1.VolumeMount) bool { return mount.ReadOnly || !writable.Has(mount.Name) })
+}
+
+// keepsFiles reports whether the launcher copies the saved files before a restart. A user who asks for
+// retries has a script that resumes.
+func (p *plan) keepsFiles() bool {
+	limits := trainjob.Limits(trainjob.WithRunPolicy(p.job, p.runtime.Spec.RunPolicy))
+
+	return p.workdir != nil && ptr.Deref(limits.BackoffLimit, 0) == 0
+}
+
+// describeOtherClaims returns the places beside the directory of --workdir in which the program can keep files.
+func (p *plan) describeOtherClaims() []string {
+	if p.workdir == nil {
+		return nil
+	}
+
+	var places []string
+	for _, mount := range p.writableClaimMounts() {
+		claim := mount.Name // That of a template in volumeClaimPolicies.
+		if source := p.findVolume(mount.Name).PersistentVolumeClaim; source != nil {
+			claim = source.ClaimName
+		}
+		if mount.MountPath != launch.ClaimDir {
+			places = append(places, fmt.Sprintf("claim %s at %s", claim, mount.MountPath))
+		}
+	}
+
+	return places
+}
+
+// findVolume returns a volume of the training pods, or an empty one.
+func (p *plan) findVolume(name string) corev1.Volume {
+	for _, volume := range slices.Concat(p.patch.Volumes, p.pod.Volumes) {
+		if volume.Name == name {
+			return volume
+		}
+	}
+
+	return corev1.Volume{}
 }
 
 // checkWorkdir verifies that all training pods can write to the claim of --workdir, unless the user

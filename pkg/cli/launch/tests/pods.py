@@ -17,6 +17,7 @@ import zipapp
 
 SOURCE = pathlib.Path(__file__).resolve().parent.parent / "python"
 TIMEOUT_SECONDS = 120
+NO_FILES_LINE = "The run has saved no files in a/b on claim results\n"
 
 on_demand = unittest.skipUnless(os.environ.get("TRAINJOB_LONG"), "set TRAINJOB_LONG=1")
 
@@ -48,7 +49,8 @@ class Root:
                 archive.addfile(member, io.BytesIO(content))
 
     def settings(self, run, **fields):
-        return json.dumps({"id": run, "name": run, "workdir": {"claim": "results", "dir": "a/b"}, **fields})
+        workdir = {"claim": "results", "dir": "a/b"}
+        return json.dumps({"id": run, "name": run, "namespace": "team", "nodes": 1, "workdir": workdir, **fields})
 
     def command(self, run, command, python=sys.executable, **fields):
         """Returns the container's command line. A string is a command line for a shell."""

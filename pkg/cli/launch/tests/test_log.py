@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import unittest
 
-from pods import PodTest
+from pods import NO_FILES_LINE, PodTest
 
 FIRST_LINE = "Working directory: a/b on claim results (first used by this TrainJob)\n"
 CAN_MOUNT = subprocess.call("unshare --mount true", shell=True, stderr=subprocess.DEVNULL) == 0
@@ -68,7 +68,7 @@ class LogTest(PodTest):
         self.run_pod("a", "seq 1000")
         with open(self.log) as file:
             file.seek(1 << 30)
-            self.assertEqual(file.read(), f"\n[{len(FIRST_LINE) + 3893} bytes of output were not saved]\n")
+            self.assertEqual(file.read(), f"\n[{len(FIRST_LINE + NO_FILES_LINE) + 3893} bytes of output were not saved]\n")
 
     @unittest.skipUnless(CAN_MOUNT, "needs root")
     def test_small_volume_keeps_space_for_checkpoints(self):

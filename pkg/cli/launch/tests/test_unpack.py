@@ -6,7 +6,7 @@ import subprocess
 import sys
 import unittest
 
-from pods import PodTest
+from pods import NO_FILES_LINE, PodTest
 
 # Runs the launcher's child without its parent. An audit hook can interrupt it once, just before a change of the file system.
 CHILD = """
@@ -25,7 +25,7 @@ def hook(event, args):
             interrupted = True
             {interrupt}
 sys.addaudithook(hook)
-main.start(root, pathlib.Path(directory), json.loads(settings), ["sh", "-ec", script])
+main.start(root, pathlib.Path(directory), json.loads(settings), ["sh", "-ec", script], None)
 """
 
 OLD = {"train.py": "1", "same": "1", "stale": "1", "lib": "1", "conf/": "", "conf/a": "1", "link": "->conf"}
@@ -41,7 +41,8 @@ class UnpackTest(PodTest):
 
     def test_first_line_describes_the_directory(self):
         for run, origin in ("a", "first used by"), ("a", "first used by"), ("b", "has files from before"):
-            self.assertEqual(self.run_pod(run, "touch result"), f"Working directory: a/b on claim results ({origin} this TrainJob)\n")
+            first_line = self.run_pod(run, "touch result").splitlines()[0]
+            self.assertEqual(first_line, f"Working directory: a/b on claim results ({origin} this TrainJob)")
 
         shutil.rmtree(self.root.dir / ".trainjob")
         self.assertIn("has files from before", self.run_pod("c"))
@@ -115,7 +116,7 @@ class UnpackTest(PodTest):
     def test_bytecode_of_old_code_is_not_used(self):
         for run in "1", "2":
             self.root.pack({"module.py": f"print({run})"})
-            self.assertRegex(self.run_pod(run, "python -c 'import module'; sleep 1"), f"\n{run}\n$")
+            self.assertRegex(self.run_pod(run, "python -c 'import module'; sleep 1"), f"\n{run}\n{NO_FILES_LINE}$")
 
     def test_concurrent_pods(self):
         for run, files in ("old", OLD), ("new", NEW):

@@ -8,7 +8,7 @@ import shutil
 import threading
 import time
 
-from . import record_reader
+from . import mask, record_reader
 
 DIRECTORY = record_reader.LOGS
 MAX_FILE_BYTES = 1 << 30
@@ -41,11 +41,16 @@ def attempt():
 
 
 class Copier:
-    """Copies a child's standard output and error to those of this process at once, and to a file in whole lines."""
+    """Copies a child's standard output and error without some credentials: to those of this process at once, and to a file in whole lines.
 
-    def __init__(self, path):
-        self.file = LogFile(path)
+    path can be None.
+    """
+
+    def __init__(self, path, credentials):
+        self.file = LogFile(path) if path else None
+        self.masks = {stream: mask.Stream(credentials) for stream in (1, 2)} if credentials else {}
         self.thread = threading.Thread(target=self.copy, daemon=True)
+        self.unfinished = {1: b"", 2: b""}
         self.deadline = float("inf")
         self.pipes = {stream: os.pipe() for stream in (1, 2)}
         for _, writer in self.pipes.values():
@@ -61,7 +66,8 @@ class Copier:
         """Starts copying in the parent."""
         for _, writer in self.pipes.values():
             os.close(writer)
-        self.file.start()
+        if self.file:
+            self.file.start()
         self.thread.start()
 
     def drain(self):
@@ -71,12 +77,12 @@ class Copier:
 
     def close(self, last_lines):
         """Adds the launcher's own lines to the file, and waits for the volume."""
-        self.file.append(last_lines)
-        self.file.close()
+        if self.file:
+            self.file.append(last_lines)
+            self.file.close()
 
     def copy(self):
         streams = {reader: stream for stream, (reader, _) in self.pipes.items()}
-        unfinished = dict.fromkeys(streams, b"")
         is_last = False
         while streams and not is_last:
             is_last = time.monotonic() > self.deadline
@@ -85,16 +91,25 @@ class Copier:
             for pipe in ready:
                 data = os.read(pipe, PIPE_BYTES)
                 copied += len(data)
-                write_stream(streams[pipe], data)
+                self.forward(streams[pipe], data)
                 if not data:
                     del streams[pipe]
-
-                lines, unfinished[pipe] = split_unfinished_line(unfinished[pipe] + data)
-                self.file.append(lines)
             if copied < BATCH_BYTES:
                 time.sleep(BATCH_SECONDS)
 
-        self.file.append(b"".join(unfinished.values()))
+        for stream in streams.values():  # A background process keeps it open.
+            self.forward(stream, b"")
+        if self.file:
+            self.file.append(b"".join(self.unfinished.values()))
+
+    def forward(self, stream, data):
+        """Passes on a stream's next output. Empty data ends it."""
+        if self.masks:
+            data = self.masks[stream].filter(data)
+        write_stream(stream, data)
+        if self.file:
+            lines, self.unfinished[stream] = split_unfinished_line(self.unfinished[stream] + data)
+            self.file.append(lines)
 
 
 def split_unfinished_line(data):

@@ -31,8 +31,8 @@ def fork():
     return child
 
 
-def supervise(command):
-    """Forwards signals to a child until it exits, and returns the container's exit code."""
+def supervise(command, note_sigterm):
+    """Forwards signals to a child until it exits, and returns the container's exit code. note_sigterm must not block."""
     terminating = False
     bystanders = set()
     while True:
@@ -45,6 +45,7 @@ def supervise(command):
 
         if number == signal.SIGTERM and not terminating:
             terminating = True
+            note_sigterm()
             # These daemons, or the background jobs of a user's kubectl exec, must not delay the next attempt.
             bystanders = {child for child in list_children() if os.getsid(child) != command}
         if number in FORWARDED:

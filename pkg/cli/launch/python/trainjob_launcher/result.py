@@ -153,14 +153,20 @@ def call(function: Callable[[], None], seconds: float) -> str:
     return "the volume does not respond" if thread.is_alive() else "".join(problems)
 
 
-def find_hidden_crash(message: bytes) -> str:
-    """Returns the summary of the worker hook's result, if the controller fails the attempt for it despite exit code 0."""
-    with contextlib.suppress(ValueError, AttributeError):
+def read_hook_result(message: bytes) -> tuple[dict[str, Any], str]:
+    """Returns the header and the summary of the worker hook's result. Both are empty if a message has none."""
+    with contextlib.suppress(ValueError, TypeError):
         if message.startswith(HOOK_HEADER):
             line, summary, *_ = message[len(HOOK_HEADER) :].decode(errors="replace").split("\n")
-            header = json.loads(line)
-            if header.get("required") and header.get("time"):
-                return summary or "training has crashed"
+            return dict(json.loads(line)), summary
+    return {}, ""
+
+
+def find_hidden_crash(message: bytes) -> str:
+    """Returns the summary of the worker hook's result, if the controller fails the attempt for it despite exit code 0."""
+    header, summary = read_hook_result(message)
+    if header.get("required") and header.get("time"):
+        return summary or "training has crashed"
     return ""
 
 
