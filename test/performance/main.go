@@ -71,6 +71,7 @@ func run(ctx context.Context, o *options, out *os.File) (_ *results, err error) 
 		"large":     b.runLargeScenario,
 		"plugin":    b.runPluginScenario,
 		"upload":    b.runUploadScenario,
+		"packages":  b.runPackagesScenario,
 		"history":   b.runHistoryScenario,
 	}
 	var errs []error

@@ -14,7 +14,7 @@ import (
 )
 
 // scenarios lists all scenarios in their default order.
-var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "plugin", "upload", "history"}
+var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "plugin", "upload", "packages", "history"}
 
 // options holds the command-line options. parseOptions describes them.
 type options struct {
@@ -69,7 +69,7 @@ func parseOptions(args []string) (*options, error) {
 	plugin := fs.String("plugin", "50,500",
 		"plugin: comma-separated numbers of TrainJobs in a sweep, in ascending order, with which the other inputs grow; -n does not override it")
 	upload := fs.String("upload", "4500,45000", "upload: comma-separated numbers of files in 22 MiB, in ascending order; -n does not override it")
-	fs.StringVar(&o.pluginBefore, "plugin-before", "", "upload: path to a previous build of kubectl-trainjob to compare with")
+	fs.StringVar(&o.pluginBefore, "plugin-before", "", "upload and packages: path to a previous build of kubectl-trainjob to compare with")
 	fs.IntVar(&o.controllerManagerQPS, "controller-manager-qps", 0,
 		"life, queued and large: requests per second for each controller of kube-controller-manager, whose own default is 20. "+
 			"If set, the Job controller also has its default of 5 workers (default 500, with 20 workers)")

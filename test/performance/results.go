@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -208,10 +209,7 @@ func (r *results) printTable(out io.Writer) {
 		fmt.Fprintln(out)
 	}
 	for _, h := range headings {
-		unit := "TrainJobs"
-		if h.scenario == "upload" {
-			unit = "files"
-		}
+		unit := cmp.Or(map[string]string{"upload": "files", "packages": "pods"}[h.scenario], "TrainJobs")
 
 		fmt.Fprintln(out)
 		row(fmt.Sprintf("**%s, %d %s**", h.scenario, h.n, unit), func(column string) string { return column })

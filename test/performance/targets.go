@@ -42,6 +42,8 @@ var targets = []target{
 	{scenario: "upload", metric: uploadGrowth, bound: 1},
 	// A further run only reads the files. It starts no pod, and compresses nothing.
 	{scenario: "upload", metric: uploadSweepRatio, bound: 0.33},
+	{scenario: "packages", metric: packagesRatio, bound: 1.3},
+	{scenario: "packages", metric: packagesInstallations, bound: 1},
 	{scenario: "history", metric: historyListRatio, bound: 1.2},
 }
 

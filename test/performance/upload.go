@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,13 +22,13 @@ const (
 	uploadGrowth     = "first line per file / that of the smallest size"
 )
 
-// runUploadScenario times the run command on real nodes. They need their own Linux namespaces, so
-// the command in the subdirectory upload does the work.
-func (b *bench) runUploadScenario(ctx context.Context) error {
+// runOnRealNodes decodes the results of a scenario into samples, unless it is skipped. The nodes need
+// their own Linux namespaces, so the command in the subdirectory upload does the work.
+func (b *bench) runOnRealNodes(ctx context.Context, scenario string, samples any, args ...string) error {
 	scripts := filepath.Join(harness.SourceDir(), "hack", "cluster")
 	frameworks, err := exec.CommandContext(ctx, "sh", "-c", `"$0/check-prereqs.sh" >&2 && "$0/frameworks.sh"`, scripts).Output()
 	if err != nil {
-		b.logf("SKIPPED upload, which needs real nodes and a conda client: see make e2e (%v)", err)
+		b.logf("SKIPPED %s, which needs real nodes and a conda client: see make e2e (%v)", scenario, err)
 		return nil
 	}
 
@@ -42,14 +41,12 @@ func (b *bench) runUploadScenario(ctx context.Context) error {
 		return err
 	}
 
-	out := filepath.Join(b.dir, "upload.json")
-	cmd := exec.CommandContext(ctx, binary, "-out", out, "-runs", strconv.Itoa(b.options.runs), "-plugin", currentName+"="+plugin, "1")
+	out := filepath.Join(b.dir, scenario+".json")
+	cmd := exec.CommandContext(ctx, binary, "-out", out, "-runs", strconv.Itoa(b.options.runs), "-plugin", currentName+"="+plugin)
 	if b.options.pluginBefore != "" {
 		cmd.Args = slices.Insert(cmd.Args, 1, "-plugin", previousName+"="+b.options.pluginBefore)
 	}
-	for _, files := range b.options.upload {
-		cmd.Args = append(cmd.Args, strconv.Itoa(files))
-	}
+	cmd.Args = append(cmd.Args, args...)
 	cmd.Env = append(os.Environ(), testbed.FrameworksEnv+"="+strings.TrimSpace(string(frameworks)))
 	cmd.Stderr = os.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
@@ -57,13 +54,19 @@ func (b *bench) runUploadScenario(ctx context.Context) error {
 		return err
 	}
 
-	return b.recordUploads(out)
-}
-
-func (b *bench) recordUploads(file string) error {
-	data, err := os.ReadFile(file)
+	data, err := os.ReadFile(out)
 	if err != nil {
 		return err
+	}
+
+	return json.Unmarshal(data, samples)
+}
+
+// runUploadScenario times the run command with large projects.
+func (b *bench) runUploadScenario(ctx context.Context) error {
+	sizes := []string{"1"}
+	for _, files := range b.options.upload {
+		sizes = append(sizes, strconv.Itoa(files))
 	}
 
 	var samples []struct {
@@ -71,8 +74,8 @@ func (b *bench) recordUploads(file string) error {
 		Files            int
 		FirstLine, Sweep float64
 	}
-	if err := json.Unmarshal(data, &samples); err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+	if err := b.runOnRealNodes(ctx, "upload", &samples, sizes...); err != nil || len(samples) == 0 {
+		return err
 	}
 
 	for _, s := range samples {

@@ -96,7 +96,7 @@ spec:
 func TestHelperPodMounts(t *testing.T) {
 	for writable, want := range map[bool]string{
 		false: "[/trainjob/code/out:ro /opt:ro /trainjob/workdir:ro]",
-		true:  "[/data:ro /trainjob/code/out /cache /opt /trainjob/workdir /trainjob/home]",
+		true:  "[/data:ro /trainjob/code/out /cache /opt /trainjob/workdir /trainjob/readonly:ro /trainjob/home]",
 	} {
 		pod := Helper{Writable: writable}.newPod(decodeYAML[corev1.PodTemplateSpec](t, trainingTemplate), &launch.Workdir{Claim: "results"})
 

@@ -32,13 +32,22 @@ var startBackoff = wait.Backoff{Duration: 100 * time.Millisecond, Factor: 1.05, 
 // fatalWaitingReasons lists the reasons for which a container does not start without a change.
 var fatalWaitingReasons = []string{"ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "CreateContainerConfigError", "CreateContainerError"}
 
-// startHelperPod creates a pod and waits until it runs, or giveUp returns an error. giveUp can be nil.
-func (o *Options) startHelperPod(ctx context.Context, c *cluster.Client, pod *corev1.Pod, giveUp func(context.Context) error) error {
+// giveUpFunc is called from time to time while a helper pod does not start. An error ends the wait.
+// isQueued is true if the pod waits for a quota or in a queue.
+type giveUpFunc func(ctx context.Context, isQueued bool) error
+
+// startHelperPod creates a pod and waits until it runs. giveUp can be nil.
+func (o *Options) startHelperPod(ctx context.Context, c *cluster.Client, v variants, giveUp giveUpFunc) (*corev1.Pod, error) {
 	waitCtx, cancel := context.WithTimeout(ctx, helperStartTimeout)
 	defer cancel()
 
-	if err := createHelperPod(waitCtx, c, pod); err != nil {
-		return fmt.Errorf("failed to create a pod that mounts the directory: %w", err)
+	if giveUp == nil {
+		giveUp = func(context.Context, bool) error { return nil }
+	}
+
+	pod, err := createHelperPod(waitCtx, c, v, giveUp)
+	if err != nil {
+		return nil, fmt.Errorf("failed to create a pod that mounts the directory: %w", err)
 	}
 
 	o.Stderr.Printf("Starting pod %s\n", pod.Name)
@@ -47,7 +56,7 @@ func (o *Options) startHelperPod(ctx context.Context, c *cluster.Client, pod *co
 	whileSlow.Do(func() {})
 
 	var retrier cluster.Retrier
-	err := startBackoff.DelayFunc().Until(waitCtx, false, true, func(ctx context.Context) (bool, error) {
+	err = startBackoff.DelayFunc().Until(waitCtx, false, true, func(ctx context.Context) (bool, error) {
 		current, err := c.Core.Pods(c.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
 		if err != nil && retrier.ShouldRetry(err) {
 			return false, nil
@@ -68,41 +77,47 @@ func (o *Options) startHelperPod(ctx context.Context, c *cluster.Client, pod *co
 
 		whileSlow.Do(func() {
 			reportKubeletEvents(ctx, c, current)
-			if giveUp != nil {
-				err = giveUp(ctx)
-			}
+			err = giveUp(ctx, waitsForKueue(current))
 		})
 
 		return false, err
 	})
 	if wait.Interrupted(err) {
-		return fmt.Errorf(`pod %s did not start within %s: see "kubectl events %s --for pod/%[1]s"`, pod.Name, helperStartTimeout, c.Scope())
+		return nil, fmt.Errorf(`pod %s did not start within %s: see "kubectl events %s --for pod/%[1]s"`, pod.Name, helperStartTimeout, c.Scope())
 	}
 	if err != nil {
-		return fmt.Errorf("pod %s did not start: %w", pod.Name, err)
+		return nil, fmt.Errorf("pod %s did not start: %w", pod.Name, err)
 	}
 
-	return nil
+	return pod, nil
 }
 
 // createHelperPod creates a pod. Like the Job controller for a training pod, it waits until ctx ends for a ResourceQuota.
-func createHelperPod(ctx context.Context, c *cluster.Client, pod *corev1.Pod) error {
-	for {
+func createHelperPod(ctx context.Context, c *cluster.Client, v variants, giveUp giveUpFunc) (pod *corev1.Pod, err error) {
+	// The result is in err, which remains that of the quota if ctx ends.
+	_ = wait.PollUntilContextCancel(ctx, slowStartInterval, true, func(ctx context.Context) (bool, error) {
 		// If the request were interrupted, the API server could create the pod after its deletion.
 		createCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
-		_, err := c.Core.Pods(c.Namespace).Create(createCtx, pod, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
-		cancel()
+		defer cancel()
+
+		if pod, _, err = v.admit(createCtx, c); err == nil {
+			_, err = c.Core.Pods(c.Namespace).Create(createCtx, pod, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
+		}
 		if !trainjob.ExceededQuota(err) {
-			return err
+			return true, nil
+		}
+
+		if reason := giveUp(ctx, true); reason != nil {
+			err = reason
+			return true, nil
 		}
 
 		c.Warn(fmt.Sprintf("waiting up to %s for quota: %v", helperStartTimeout, err))
-		select {
-		case <-time.After(slowStartInterval):
-		case <-ctx.Done():
-			return err
-		}
-	}
+
+		return false, nil
+	})
+
+	return pod, err
 }
 
 // hasStarted reports whether a helper pod runs. It returns an error if it never will.

@@ -9,18 +9,17 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/cluster"
 	"github.com/trainjob/controller/pkg/cli/launch"
+	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// errClaimTaken ends the wait for a helper pod.
-var errClaimTaken = errors.New("a run has started on the claim")
+// errHostFound ends the wait for a helper pod.
+var errHostFound = errors.New("a running pod can take the upload")
 
 // UploadTarget is the directory of a TrainJob that has not been created yet.
 type UploadTarget struct {
@@ -32,88 +31,64 @@ type UploadTarget struct {
 }
 
 // WithUploadPod calls use with a pod that can write to the target's claim, and the path of the claim
-// in it. That is a new helper pod, unless a run has a claim that only one node can mount.
+// in it. That is a new helper pod, unless a run has a claim that only one node can mount, or the
+// helper pod would have to wait behind training.
 func (o *Options) WithUploadPod(ctx context.Context, c *cluster.Client, target UploadTarget, use func(pod, root string) error) error {
 	if err := checkExecPermission(ctx, c); err != nil {
 		return err
 	}
 
-	for {
-		if pod, root := findClaimHolder(ctx, c, target.Claim); pod != "" {
-			o.Stderr.Printf("Uploading through pod %s, because claim %s is not ReadWriteMany\n", pod, target.Claim.Name)
-			return use(pod, root)
+	objects, training, err := renderTrainingPod(target.Job, target.Runtime)
+	if err != nil {
+		return err
+	}
+
+	var found *host
+	var reason string
+	findHost := func(ctx context.Context, isQueued bool) error {
+		claim := target.Workdir.Claim
+		if isExclusive(target.Claim) { // An earlier run may be starting, and then has the claim until it ends.
+			if hosts := listHosts(ctx, c, claim); len(hosts) > 0 {
+				found, reason = &hosts[0], fmt.Sprintf("claim %s is not ReadWriteMany", claim)
+			}
+		} else if isQueued {
+			found, reason = findSafeHost(ctx, c, claim, &training.template.Spec), "a pod for the upload would have to wait"
 		}
 
-		pod, err := newUploadPod(ctx, c, target)
+		if found != nil {
+			return errHostFound
+		}
+
+		return nil
+	}
+
+	if findHost(ctx, false) == nil {
+		v, err := newUploadPod(ctx, c, target, objects, training)
 		if err != nil {
 			return err
 		}
 
-		// An earlier run may be starting, and then has the claim until it ends.
-		giveUp := func(ctx context.Context) error {
-			if pod, _ := findClaimHolder(ctx, c, target.Claim); pod != "" {
-				return errClaimTaken
-			}
-			return nil
-		}
-
-		err = o.withPod(ctx, c, pod, giveUp, func(pod *corev1.Pod) error { return use(pod.Name, launch.ClaimDir) })
-		if !errors.Is(err, errClaimTaken) {
+		err = o.withPod(ctx, c, v, findHost, func(pod *corev1.Pod) error { return use(pod.Name, launch.ClaimDir) })
+		if !errors.Is(err, errHostFound) {
 			return err
 		}
 	}
+
+	o.Stderr.Printf("Uploading through pod %s, because %s\n", found.pod.Name, reason)
+
+	return use(found.pod.Name, found.root)
 }
 
-// findClaimHolder returns the name of a running pod of the run command that keeps other nodes from
-// mounting a claim, and the path of the claim in it. The name is "" if there is none. claim can be nil.
-func findClaimHolder(ctx context.Context, c *cluster.Client, claim *corev1.PersistentVolumeClaim) (name, root string) {
-	if claim == nil || claim.Status.Phase != corev1.ClaimBound || allowsManyWriters(claim) {
-		return "", ""
-	}
-
-	// After an error, the helper pod may still be able to mount the claim.
-	pods, _ := c.ListPods(ctx, metav1.ListOptions{LabelSelector: jobset.JobSetNameKey, FieldSelector: "status.phase=Running"})
-	for _, pod := range pods {
-		if !runsLauncher(&pod) {
-			continue
-		}
-
-		if root := findWritableMount(&pod.Spec, claim.Name); root != "" {
-			return pod.Name, root
-		}
-	}
-
-	return "", ""
-}
-
-// findWritableMount returns the path at which the training container can write to all of a claim, or "".
-func findWritableMount(pod *corev1.PodSpec, claim string) string {
-	for _, volume := range pod.Volumes {
-		if source := volume.PersistentVolumeClaim; source == nil || source.ClaimName != claim || source.ReadOnly {
-			continue
-		}
-
-		for _, mount := range trainjob.FindContainer(pod.Containers, trainer.ContainerNode).VolumeMounts {
-			if mount.Name == volume.Name && !mount.ReadOnly && mount.SubPath == "" && mount.SubPathExpr == "" {
-				return mount.MountPath
-			}
-		}
-	}
-
-	return ""
+// isExclusive reports whether a pod that uses a claim keeps other nodes from mounting it. claim can be nil.
+func isExclusive(claim *corev1.PersistentVolumeClaim) bool {
+	return claim != nil && claim.Status.Phase == corev1.ClaimBound && !allowsManyWriters(claim)
 }
 
 // newUploadPod returns a helper pod for an upload.
-func newUploadPod(ctx context.Context, c *cluster.Client, target UploadTarget) (*corev1.Pod, error) {
-	objects, template, err := cluster.RenderTrainingPod(target.Job, target.Runtime)
-	if err != nil {
-		return nil, err
-	}
-
-	training := &template.Spec
-	removeHostAccess(training, &target.Runtime.Spec)
+func newUploadPod(ctx context.Context, c *cluster.Client, target UploadTarget, objects *render.Objects, training trainingPod) (variants, error) {
+	template := training.template
 	for _, claim := range objects.VolumeClaims { // They are created with the TrainJob.
-		training.Volumes = slices.DeleteFunc(training.Volumes, func(volume corev1.Volume) bool {
+		template.Spec.Volumes = slices.DeleteFunc(template.Spec.Volumes, func(volume corev1.Volume) bool {
 			return volume.PersistentVolumeClaim != nil && volume.PersistentVolumeClaim.ClaimName == claim.Name
 		})
 	}
@@ -124,24 +99,24 @@ func newUploadPod(ctx context.Context, c *cluster.Client, target UploadTarget) (
 		return strings.HasPrefix(volume.Name, claimVolumePrefix)
 	})
 
-	helper := Helper{Command: "run", Memory: resource.MustParse("128Mi"), Writable: true}
+	helper := Helper{Command: "run", Memory: *resource.NewQuantity(uploadMemoryBytes, resource.BinarySI), Writable: true}
 	pod := helper.newPod(withoutDatasets, target.Workdir)
-	queue := target.Job.Labels[trainer.LabelKueueQueueName]
 	for _, volume := range pod.Spec.Volumes {
 		claim, err := FindClaim(ctx, c, volume.PersistentVolumeClaim)
 		if err != nil {
-			return nil, err
+			return variants{}, err
 		}
 
 		if claim != nil && claim.Status.Phase != corev1.ClaimBound && !allowsManyWriters(claim) {
 			pod = helper.newPod(template, target.Workdir)
-			placeLikeTraining(pod, training, queue)
+			placeLikeTraining(pod, &template.Spec, training.queue)
+			v := extend([]*corev1.Pod{pod}, training)
 
-			return pod, checkFirstPod(ctx, c, pod, claim.Name)
+			return v, checkFirstPod(ctx, c, v, claim.Name)
 		}
 	}
 
-	return adaptToAdmission(ctx, c, pod, training, queue), nil
+	return listVariants(pod, training), nil
 }
 
 // placeLikeTraining lets a helper pod run only where a training pod can. Only a request for the same
@@ -151,7 +126,7 @@ func placeLikeTraining(pod *corev1.Pod, training *corev1.PodSpec, queue string) 
 	pod.Spec.NodeSelector = training.NodeSelector
 	pod.Spec.Affinity = nil
 	if training.Affinity != nil {
-		pod.Spec.Affinity = &corev1.Affinity{NodeAffinity: training.Affinity.NodeAffinity}
+		pod.Spec.Affinity = toAffinity(training.Affinity.NodeAffinity)
 	}
 
 	pod.Spec.RuntimeClassName = training.RuntimeClassName
@@ -166,9 +141,9 @@ func placeLikeTraining(pod *corev1.Pod, training *corev1.PodSpec, queue string) 
 
 // checkFirstPod announces the pod that will bind a claim. It returns an error if Kueue would not keep
 // that pod on the nodes of its queue.
-func checkFirstPod(ctx context.Context, c *cluster.Client, pod *corev1.Pod, claim string) error {
-	if queue := pod.Labels[trainer.LabelKueueQueueName]; queue != "" {
-		admitted, err := c.Core.Pods(c.Namespace).Create(ctx, pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+func checkFirstPod(ctx context.Context, c *cluster.Client, v variants, claim string) error {
+	if queue := v.queue; queue != "" {
+		_, admitted, err := v.admit(ctx, c)
 		if err == nil && !waitsForKueue(admitted) {
 			return fmt.Errorf("claim %q is not bound yet, and Kueue does not manage plain pods, so an upload can tie the claim to a node "+
 				`outside of queue %q: first repeat this command with --dir set to an empty directory, and "true" as the program`, claim, queue)

@@ -1,7 +1,7 @@
 //go:build linux
 
-// Command upload times kubectl trainjob run on real nodes, for the scenario of that name in make bench.
-// Its arguments are the numbers of files in the projects to generate.
+// Command upload times kubectl trainjob run on real nodes, for the scenarios upload and packages in make bench.
+// For the first, its arguments are the numbers of files in the projects to generate.
 package main
 
 import (
@@ -47,6 +47,8 @@ type sample struct {
 type benchmark struct {
 	out  string
 	runs int
+	// packages selects that scenario.
+	packages bool
 	// plugins holds NAME=PATH for each build to measure.
 	plugins []string
 	env     *harness.Env
@@ -56,6 +58,7 @@ func main() {
 	b := &benchmark{}
 	flag.StringVar(&b.out, "out", "upload.json", "File for the results.")
 	flag.IntVar(&b.runs, "runs", 1, "Number of edits of each project, for each plugin.")
+	flag.BoolVar(&b.packages, "packages", false, "Measure a requirements file instead of large projects.")
 	flag.Func("plugin", "Build of kubectl-trainjob, as NAME=PATH. Can be repeated.", func(value string) error {
 		b.plugins = append(b.plugins, value)
 		return nil
@@ -74,32 +77,20 @@ func main() {
 }
 
 func (b *benchmark) run(ctx context.Context, environment nodes.Environment) error {
-	if err := b.startCluster(ctx, environment); err != nil {
+	shared := filepath.Join(environment.Dir, "shared")
+	err := b.startCluster(ctx, environment, shared)
+	if err != nil {
 		return err
 	}
 
-	var samples []sample
-	for _, arg := range flag.Args() {
-		files, err := strconv.Atoi(arg)
-		if err != nil {
-			return err
-		}
-
-		dir := filepath.Join(environment.Dir, "project-"+arg)
-		if err := generateProject(ctx, dir, files); err != nil {
-			return err
-		}
-
-		for _, plugin := range slices.Repeat(b.plugins, b.runs) {
-			name, binary, _ := strings.Cut(plugin, "=")
-			s := sample{Plugin: name, Files: files}
-			if err := b.measure(ctx, binary, dir, &s); err != nil {
-				return fmt.Errorf("%s with %d files: %w", name, files, err)
-			}
-
-			log.Printf("%+v", s)
-			samples = append(samples, s)
-		}
+	var samples any
+	if b.packages {
+		samples, err = b.measurePackages(ctx, filepath.Join(environment.Dir, "project"), shared)
+	} else {
+		samples, err = b.measureUploads(ctx, environment)
+	}
+	if err != nil {
+		return err
 	}
 
 	data, err := json.Marshal(samples)
@@ -110,8 +101,36 @@ func (b *benchmark) run(ctx context.Context, environment nodes.Environment) erro
 	return os.WriteFile(b.out, data, 0o644)
 }
 
+func (b *benchmark) measureUploads(ctx context.Context, environment nodes.Environment) ([]sample, error) {
+	var samples []sample
+	for _, arg := range flag.Args() {
+		files, err := strconv.Atoi(arg)
+		if err != nil {
+			return nil, err
+		}
+
+		dir := filepath.Join(environment.Dir, "project-"+arg)
+		if err := generateProject(ctx, dir, files); err != nil {
+			return nil, err
+		}
+
+		for _, plugin := range slices.Repeat(b.plugins, b.runs) {
+			name, binary, _ := strings.Cut(plugin, "=")
+			s := sample{Plugin: name, Files: files}
+			if err := b.measure(ctx, binary, dir, &s); err != nil {
+				return nil, fmt.Errorf("%s with %d files: %w", name, files, err)
+			}
+
+			log.Printf("%+v", s)
+			samples = append(samples, s)
+		}
+	}
+
+	return samples, nil
+}
+
 // startCluster deploys the controller, and creates a runtime and a claim.
-func (b *benchmark) startCluster(ctx context.Context, environment nodes.Environment) (err error) {
+func (b *benchmark) startCluster(ctx context.Context, environment nodes.Environment, shared string) (err error) {
 	if _, b.env, err = testbed.Start(ctx, environment, testbed.BaseImages()); err != nil {
 		return err
 	}
@@ -119,7 +138,6 @@ func (b *benchmark) startCluster(ctx context.Context, environment nodes.Environm
 		return err
 	}
 
-	shared := filepath.Join(environment.Dir, "shared")
 	_, spec := testbed.Example("torch")
 	testbed.MountShared(&spec, shared)
 	runtime := &trainer.TrainingRuntime{ObjectMeta: metav1.ObjectMeta{Name: "torch-distributed"}, Spec: spec}

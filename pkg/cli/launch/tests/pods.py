@@ -30,6 +30,7 @@ class Root:
         self.dir = self.path / "workdir/a/b"
         self.launcher = self.path / "archive/launcher.zip"
         self.launcher.parent.mkdir()
+        (self.path / "readonly").symlink_to("workdir")
         zipapp.create_archive(SOURCE, self.launcher)
         self.pack({})
 

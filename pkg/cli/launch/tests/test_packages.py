@@ -10,7 +10,7 @@ import zipfile
 from pods import SOURCE, PodTest, kill_all, on_demand
 
 sys.path.insert(0, str(SOURCE))
-from trainjob_launcher.packages import depends_on_upload
+from trainjob_launcher.requirements import depends_on_upload
 
 PRINT_VERSION = ["python", "-c", "import extra; print('version', extra.VERSION)"]
 WHEEL = "extra-1-py3-none-any.whl"
@@ -28,14 +28,24 @@ def build_wheel(directory, *_, **__):
 """
 
 
-def wheel(version):
-    """Returns a wheel whose code has a version. Its own version is always the same."""
+# Like many tools, the command can start other programs with its own interpreter.
+MAIN = """
+import subprocess, sys
+def main():
+    return subprocess.call([sys.executable, *sys.argv[1:]]) if sys.argv[1:] else print("command", VERSION)
+"""
+
+
+def wheel(version, release="1"):
+    """Returns a wheel whose code has a version. By default, its own version is always the same."""
     data = io.BytesIO()
+    info = f"extra-{release}.dist-info"
     with zipfile.ZipFile(data, "w") as archive:
-        archive.writestr("extra.py", f"VERSION = {version}")
-        archive.writestr("extra-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: extra\nVersion: 1\n")
-        archive.writestr("extra-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
-        archive.writestr("extra-1.dist-info/RECORD", "")
+        archive.writestr("extra.py", f"VERSION = {version}{MAIN}")
+        archive.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: extra\nVersion: {release}\n")
+        archive.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        archive.writestr(f"{info}/entry_points.txt", "[console_scripts]\nextra-command = extra:main\n")
+        archive.writestr(f"{info}/RECORD", "extra.py,,\n")
     return data.getvalue()
 
 
