@@ -97,8 +97,8 @@ func TestPluginSweep(t *testing.T) {
 
 	run("kubectl delete trainjobs --all --cascade=foreground\n")
 	names := strings.Fields(run("kubectl trainjob results --workdir results --sort-by loss -o name 2> /dev/null\n"))
-	if len(names) != 8 || names[0] != "results:"+best {
-		t.Fatalf("got the directories %q, want those of both sweeps, starting with %s", names, best)
+	if len(names) != 10 || names[0] != "results:"+best {
+		t.Fatalf("got the directories %q, want those of both sweeps and evaluations, starting with %s", names, best)
 	}
 
 	harness.ExpectOutput(t, run("kubectl trainjob exec --workdir results:"+best+" -- sh -c 'cat trainjob-logs/*/run-*.json'\n"),
@@ -199,6 +199,72 @@ crash-… crash Failed - LR=0.3 … pod 0 exited with code 3`)
 		}
 	}
 	p.expectNoHelperPods()
+}
+
+// TestPluginRankingAccountsForAllRuns has runs whose records alone would name the wrong winner.
+func TestPluginRankingAccountsForAllRuns(t *testing.T) {
+	skipIfShort(t)
+	skipWithoutFrameworks(t)
+	t.Parallel()
+
+	// The second pod of these runs continues after pod 0 has succeeded.
+	const script = `if [ "$JOB_COMPLETION_INDEX" = 0 ]; then echo "{\"loss\": $1}" > metrics.json; exit; fi
+while [ -n "$2" ] && [ ! -e continue ]; do sleep 0.1; done; exit ${2:-0}`
+	newSweep := func(t *testing.T) (*project, string) {
+		t.Parallel()
+		p, claim := newWorkdirProject(t)
+		p.useAsDefaultRuntime()
+		p.write("train.sh", script)
+		p.job = "second-best"
+		p.run("--workdir=results:other", "--", "sh", "train.sh", "0.9").ExpectExit(0)
+
+		return p, claim
+	}
+	rank := func(p *project, flags ...string) *plugin.Command {
+		return p.user.Start(p.t, append([]string{"results", "--workdir=results", "--sort-by=loss"}, flags...)...)
+	}
+	waitForPodZero := func(p *project) {
+		env.WaitForField(p.t, p.namespace, "trainjob/"+p.job, "{.status.trainerStatus.metrics[0].name}", "loss")
+	}
+
+	t.Run("EvaluatedInPlace", func(t *testing.T) {
+		p, _ := newSweep(t)
+		p.job = "winner"
+		p.run("--workdir=results:other/deep/best", "--", "sh", "train.sh", "0.1").ExpectExit(0)
+		rank(p, "-o=name").ExpectExit(0, "First is other/deep/best, with the lowest loss: 0.1")
+
+		p.job = "typo"
+		p.run("--workdir=results:other/deep/best", "--", "cat", "modle.pt").ExpectExit(1)
+		t.Log(rank(p, "-o=name").ExpectExit(1, "winner had loss 0.1, but the later run typo has none").Transcript())
+	})
+
+	t.Run("LatePeer", func(t *testing.T) {
+		p, claim := newSweep(t)
+		p.job = "slow"
+		slow := p.run("--workdir=results:shared", "--", "sh", "train.sh", "0.5", "0")
+		waitForPodZero(p)
+		rank(p, "-o=name").ExpectExit(0, "these have not finished: shared", "First is other")
+
+		p.job = "next"
+		p.run("--workdir=results:shared", "--", "sh", "train.sh", "0.1").ExpectExit(0)
+		plugin.WriteFile(t, claim, "shared/continue", "")
+		slow.ExpectExit(0)
+		t.Log(rank(p, "-o=name").ExpectExit(1, "next overlapped with slow").Transcript())
+	})
+
+	t.Run("ElasticCrash", func(t *testing.T) {
+		p, _ := newSweep(t)
+		_, spec := testbed.ExampleWithRuntime("torch", "torch-elastic")
+		p.mountShared(&spec)
+		env.NewNamedRuntime(t, p.namespace, "elastic", spec)
+
+		p.job = "elastic"
+		p.run("--runtime=elastic", "--workdir=results:elastic", "--", "sh", "-c",
+			`[ "$JOB_COMPLETION_INDEX" = 0 ] || { until grep -qs endTime trainjob-logs/*/run-*.json; do sleep 0.1; done; exit 3; }; sh train.sh 0.1`).
+			ExpectExit(1)
+		rank(p, "-o=name").ExpectExit(0, "First is other")
+		t.Log(rank(p).ExpectExit(0, "Failed").Transcript())
+	})
 }
 
 // useAsDefaultRuntime copies the project's runtime to the name that run selects without --runtime.

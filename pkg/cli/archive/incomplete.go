@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
-	"strings"
+
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // isLFSPointer reports whether git has checked out a placeholder instead of a file. See
@@ -33,21 +34,13 @@ func (d *Directory) DescribeMissing() []string {
 	for _, repo := range d.repositories {
 		if names := submodules[repo]; len(names) > 0 {
 			warnings = append(warnings, fmt.Sprintf("these git submodules are not initialized: %s. "+
-				`If the program needs them, run "git submodule update --init --recursive" in %s`, abbreviate(names), repo.root))
+				`If the program needs them, run "git submodule update --init --recursive" in %s`, textutil.Abbreviate(names, maxListedPaths), repo.root))
 		}
 		if names := pointers[repo]; len(names) > 0 {
 			warnings = append(warnings, fmt.Sprintf("these files are only Git LFS pointers: %s. "+
-				`If the program needs them, run "git lfs install && git lfs pull" in %s`, abbreviate(names), repo.root))
+				`If the program needs them, run "git lfs install && git lfs pull" in %s`, textutil.Abbreviate(names, maxListedPaths), repo.root))
 		}
 	}
 
 	return warnings
-}
-
-func abbreviate(names []string) string {
-	if len(names) > maxListedPaths {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListedPaths], ", "), len(names)-maxListedPaths)
-	}
-
-	return strings.Join(names, ", ")
 }

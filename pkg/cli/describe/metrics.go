@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/trainjob/results"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // maxMetricColumns keeps a table readable. Each TrainJob can report hundreds of metrics.
@@ -39,12 +41,15 @@ type Run[T any] struct {
 	MetricsWarning string
 	// Unrankable describes why it is unknown whether the run has the best model, or is "".
 	Unrankable string
-	Row        Row
+	// IsUnfinished is true if the run can still get another result.
+	IsUnfinished bool
+	Row          Row
 }
 
-// SetMetrics sets Metrics and Caveats for a run whose State is set, and that has restarted the given
+// SetMetrics sets Metrics, Caveats and IsUnfinished for a run whose State is set, and that has restarted the given
 // number of times.
 func (r *Run[T]) SetMetrics(metrics []trainer.Metric, restarts int32) {
+	r.IsUnfinished = r.State != trainer.TrainJobComplete && r.State != trainer.TrainJobFailed
 	r.Metrics = map[string]string{}
 	r.Caveats = map[string]string{}
 	for _, metric := range metrics {
@@ -68,13 +73,17 @@ type Order struct {
 	Descending bool
 	// AllowMissing accepts a list of names although a run cannot be ranked.
 	AllowMissing bool
+	// direction is the flag --descending.
+	direction *pflag.Flag
 }
 
 // AddFlags adds --sort-by, --descending and --allow-missing.
 func (o *Order) AddFlags(flags *pflag.FlagSet) {
 	flags.Var((*metricFlag)(&o.Metric), "sort-by",
 		"Metric to sort by, lowest first. NaN, infinite and missing values follow, and then the runs that are not Complete.")
-	flags.BoolVar(&o.Descending, "descending", false, "If true, --sort-by puts the highest value first.")
+	flags.BoolVar(&o.Descending, "descending", false,
+		"If true, --sort-by puts the highest value first. For a metric such as accuracy, you must set it to true or false.")
+	o.direction = flags.Lookup("descending")
 	flags.BoolVar(&o.AllowMissing, "allow-missing", false,
 		"If true, -o name prints the names even if a run cannot be ranked, such as a Complete one that lacks the metric.")
 }
@@ -107,9 +116,23 @@ func (o *Order) Validate(names []string) error {
 		return errors.New("--descending requires a metric: add --sort-by=METRIC")
 	case o.Metric != "" && len(names) > 0:
 		return fmt.Errorf("cannot use --sort-by=%s with names: select the TrainJobs with --selector", o.Metric)
+	case isHigherBetter(o.Metric) && !o.direction.Changed:
+		return fmt.Errorf("--sort-by=%s would put the lowest value first, which is usually the worst: add --descending, or --descending=false",
+			o.Metric)
 	}
 
 	return nil
+}
+
+var (
+	higherIsBetterRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(acc|accuracy|au(ro)?c|bleu|dice|f1|m?iou|map|precision|psnr|recall|rewards?|` +
+		`rouge(l|lsum)?|ssim|top[15])([^a-z]|$)`)
+	lowerIsBetterRegexp = regexp.MustCompile(`(?i)loss|err`)
+)
+
+// isHigherBetter reports whether the name of a metric suggests that a user wants its highest value.
+func isHigherBetter(metric string) bool {
+	return higherIsBetterRegexp.MatchString(metric) && !lowerIsBetterRegexp.MatchString(metric)
 }
 
 // Sort puts the best Complete run first, and the runs in other states last. Equal runs are sorted by
@@ -162,8 +185,8 @@ func (o *Order) key(metrics map[string]string) float64 {
 	return value
 }
 
-// WarnAboutOrder prints what a list of the sorted names does not show: that no run has completed, or
-// that the order rests on values which may not be final.
+// WarnAboutOrder prints what a list of the sorted names does not show: that no run has completed, that
+// some are unfinished, or that the order rests on values which may not be final.
 func WarnAboutOrder[T any](warnings io.Writer, runs []Run[T], order Order) {
 	if order.Metric == "" || len(runs) == 0 {
 		return
@@ -172,18 +195,22 @@ func WarnAboutOrder[T any](warnings io.Writer, runs []Run[T], order Order) {
 		fmt.Fprintf(warnings, "Warning: TrainJob %s has the best %q, but its state is %s\n", runs[0].Name, order.Metric, runs[0].State)
 	}
 
-	var doubtful []string
+	var doubtful, unfinished []string
 	for _, run := range runs {
+		if run.IsUnfinished {
+			unfinished = append(unfinished, output.CollapseWhitespace(run.Name))
+		}
 		if caveat := run.Caveats[order.Metric]; caveat != "" {
 			doubtful = append(doubtful, run.Name+" "+caveat)
 		}
 	}
-	if len(doubtful) > maxNamedRuns {
-		doubtful = append(doubtful[:maxNamedRuns], fmt.Sprintf("and %d more", len(doubtful)-maxNamedRuns))
+	if len(unfinished) > 0 {
+		fmt.Fprintf(warnings, "Warning: the best run can still change, because these have not finished: %s\n",
+			textutil.Abbreviate(unfinished, maxMissingRuns))
 	}
 	if len(doubtful) > 0 {
 		fmt.Fprintf(warnings, "Warning: %q may not be that of the final model, because it was last reported by %s. "+
-			"Write the final value to metrics.json\n", order.Metric, strings.Join(doubtful, ", "))
+			"Write the final value to metrics.json\n", order.Metric, textutil.Abbreviate(doubtful, maxNamedRuns))
 	}
 }
 

@@ -131,3 +131,14 @@ func TestOnlyCompleteRunsWin(t *testing.T) {
 		t.Errorf("got error %v, want one because the only Complete run has diverged", err)
 	}
 }
+
+func TestIsHigherBetter(t *testing.T) {
+	for metric, want := range map[string]bool{
+		"accuracy": true, "eval_accuracy": true, "val/acc1": true, "macro avg.f1-score": true, "mean_reward": true, "rougeL": true, "mAP": true,
+		"loss": false, "dice_loss": false, "top1_error": false, "perplexity": false, "grad_accumulation": false, "mape": false,
+	} {
+		if got := isHigherBetter(metric); got != want {
+			t.Errorf("%s: got %t, want %t", metric, got, want)
+		}
+	}
+}

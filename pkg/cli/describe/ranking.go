@@ -52,6 +52,11 @@ func Rank[T any](warnings io.Writer, runs []Run[T], order Order, format string) 
 	if format != "" {
 		WarnAboutOrder(warnings, runs, order)
 	}
+	if format != "" && order.Metric != "" && len(runs) > 0 {
+		direction := map[bool]string{false: "lowest", true: "highest"}[order.Descending]
+		line := fmt.Sprintf("First is %s, with the %s %s: %s", runs[0].Name, direction, order.Metric, runs[0].Metrics[order.Metric])
+		fmt.Fprintln(warnings, output.CollapseWhitespace(line))
+	}
 
 	return nil
 }

@@ -18,6 +18,10 @@ const maxDirectoriesBytes = 256 << 20
 type DirectoryRun struct {
 	// Directory and Path are relative to the root of the claim.
 	Directory string `json:"directory"`
+	// ID is that of the launcher's settings.
+	ID string `json:"id"`
+	// Number is that of the run's plan, or nil. Two runs have the same one if they have unpacked at once.
+	Number *int `json:"number"`
 	// Name is that of the TrainJob, and Path that of its record. Both are "" if the run has no record.
 	Name string `json:"name"`
 	Path string `json:"path"`
@@ -42,9 +46,10 @@ type DirectoryRun struct {
 
 // DirectoriesCommand returns the command that lists the runs in and below the directory top of a claim
 // that is mounted at claimDir. If name is set, it lists each directory in which a TrainJob with that
-// name has run, and reads no records. The command exits when its standard input ends.
-func DirectoriesCommand(claimDir, top, name string) []string {
-	return recordsCommand(directoriesScript, claimDir, top, name)
+// name has run, and reads no records. With only, it reads those directories instead of searching. The
+// newest run of a directory comes last. The command exits when its standard input ends.
+func DirectoriesCommand(claimDir, top, name string, only ...string) []string {
+	return recordsCommand(directoriesScript, append([]string{claimDir, top, name}, only...)...)
 }
 
 // ReceiveDirectories returns the runs in the output of DirectoriesCommand. They are untrusted.

@@ -13,28 +13,26 @@ import record_reader
 
 
 def describe_runs(directory: pathlib.Path, name: str) -> Iterator[dict[str, Any]]:
-    """Yields the runs in a directory or, if name is set, only the name for those that have it."""
+    """Yields the runs in a directory, the newest last, or, if name is set, only the name for those that have it."""
     if name:
         if (directory / record_reader.LOGS / name).is_dir():  # The first launchers wrote only logs there.
             yield {"name": name}
         return
 
-    starts = record_reader.find_starts(directory)
-    for entry in record_reader.find(directory):
-        content = record_reader.try_read(entry.path)
-        yield {
-            "name": entry.name,
-            "path": str(entry.path),
-            "unpacked": starts.pop(entry.id, 0),
-            "modified": content.modified,
-            "alive": content.end() > max(content.modified, time.time()),
-            "unfinished": entry.unfinished,
-            "loggedPods": entry.logged_pods,
-            "problem": content.problem,
-            "record": json.dumps(content.values),  # As text, so that a value such as NaN invalidates only this record.
-        }
-    for start in starts.values():
-        yield {"unpacked": start}
+    for run in record_reader.list_runs(directory):
+        description: dict[str, Any] = {"id": run.id, "number": run.number, "unpacked": run.unpacked}
+        if run.entry:
+            description.update(
+                name=run.entry.name,
+                path=str(run.entry.path),
+                modified=run.content.modified,
+                alive=run.content.end() > max(run.content.modified, time.time()),
+                unfinished=run.entry.unfinished,
+                loggedPods=run.entry.logged_pods,
+                problem=run.content.problem,
+                record=json.dumps(run.content.values),  # As text, so that a value such as NaN invalidates only this record.
+            )
+        yield description
 
 
 def is_workdir(directory: pathlib.Path) -> bool:
@@ -48,14 +46,14 @@ def list_children(directory: pathlib.Path) -> list[pathlib.Path]:
     return [directory / name for name in names if name not in (record_reader.LOGS, "lost+found")]
 
 
-def search(top: pathlib.Path, name: str) -> Iterator[dict[str, Any]]:
-    pending = [top]
+def search(top: pathlib.Path, name: str, only: list[pathlib.Path]) -> Iterator[dict[str, Any]]:
+    pending = list(only or [top])
     while pending:
         directory = pending.pop()
         try:
             for run in describe_runs(directory, name):
                 yield {"directory": str(directory), **run}
-            children = list_children(directory)
+            children = [] if only else list_children(directory)
             # The code and the checkpoints of a run can have thousands of directories.
             pending += filter(is_workdir, children) if directory != top and is_workdir(directory) else children
         except OSError as error:
@@ -65,10 +63,10 @@ def search(top: pathlib.Path, name: str) -> Iterator[dict[str, Any]]:
                 yield {"directory": str(directory), "error": error.strerror, "isWorkdir": is_workdir(directory)}
 
 
-def main(claim: str, top: str, name: str) -> None:
+def main(claim: str, top: str, name: str, *only: str) -> None:
     try:
         os.chdir(claim)
-        for run in search(pathlib.Path(top), name):
+        for run in search(pathlib.Path(top), name, list(map(pathlib.Path, only))):
             print(json.dumps(run))
     except OSError as error:
         sys.exit(f"user {os.getuid()} cannot read directory {error.filename}: {error.strerror}")

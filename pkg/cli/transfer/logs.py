@@ -18,8 +18,8 @@ write = sys.stdout.buffer.write
 
 def find_latest_run(directory: pathlib.Path, name: str) -> dict[str, str]:
     """Returns the name and the ID of the last run in a directory or, if name is set, of the last one with that name."""
-    latest = max(record_reader.find(directory, name), key=lambda entry: record_reader.try_read(entry.path).modified, default=None)
-    return {"name": latest.name, "id": latest.id} if latest else {}
+    entries = [run.entry for run in record_reader.list_runs(directory) if run.entry and name in ("", run.entry.name)]
+    return {"name": entries[-1].name, "id": entries[-1].id} if entries else {}
 
 
 def find_logs(directory: pathlib.Path, query: dict[str, Any]) -> dict[tuple[int, int], pathlib.Path]:

@@ -1,7 +1,6 @@
 # Run by kubectl trainjob cp: prints the runs of a working directory as a JSON list, oldest first. See transfer.Run.
 from __future__ import annotations
 
-import calendar
 import contextlib
 import hashlib
 import json
@@ -9,7 +8,6 @@ import math
 import os
 import pathlib
 import sys
-import time
 from collections.abc import Iterable
 from typing import Any
 
@@ -40,9 +38,9 @@ def add_plan(run: dict[str, Any]) -> None:
         run["start"] = min([run["start"], *list_times(name for name, _, _ in plan["place"])])
 
 
-def add_record(run: dict[str, Any], entry: record_reader.Entry) -> None:
-    run["names"] = [entry.name]
-    content = record_reader.try_read(entry.path)
+def add_record(run: dict[str, Any], name: str, content: record_reader.Content) -> None:
+    run["names"] = [name]
+    parse = record_reader.parse_time
     with contextlib.suppress(*DAMAGE):
         attempts = content.values["attempts"]
         run["end"] = content.end()
@@ -51,10 +49,6 @@ def add_record(run: dict[str, Any], entry: record_reader.Entry) -> None:
             for earlier, later in zip(attempts, attempts[1:])
             if "endTime" in earlier and later["attempt"] - earlier["attempt"] <= 1
         ]
-
-
-def parse(text: str) -> int:
-    return calendar.timegm(time.strptime(text, "%Y-%m-%dT%H:%M:%SZ"))
 
 
 def add_output(runs: list[dict[str, Any]]) -> None:
@@ -73,13 +67,13 @@ def add_output(runs: list[dict[str, Any]]) -> None:
 
 def list_runs(own_name: str, known_names: dict[str, str]) -> list[dict[str, Any]]:
     names = {**known_names, **dict(file.partition("-")[::2] for file in record_reader.list_names(ATTEMPTS))}
-    entries = {entry.id: entry for entry in record_reader.find(HERE)}
     runs = []
-    for run_id, start in sorted(record_reader.find_starts(HERE).items(), key=lambda item: item[1]):
-        run: dict[str, Any] = {"id": run_id, "start": start, "names": [names[run_id]] if run_id in names else []}
-        if run_id in entries:
-            add_record(run, entries[run_id])
-        runs.append(run)
+    for listed in record_reader.list_runs(HERE):
+        if listed.unpacked:
+            run: dict[str, Any] = {"id": listed.id, "start": listed.unpacked, "names": [names[listed.id]] if listed.id in names else []}
+            if listed.entry:
+                add_record(run, listed.entry.name, listed.content)
+            runs.append(run)
     add_output(runs)
 
     # A plan can be large. It matters for a later run, whose upload can have replaced files, and to compare a run that has no record.

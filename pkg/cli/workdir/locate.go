@@ -23,14 +23,16 @@ const (
 )
 
 // ListRuns returns the runs in and below a directory, from a pod that mounts its claim. See
-// transfer.DirectoriesCommand for name.
-func ListRuns(ctx context.Context, c *cluster.Client, pod string, top *launch.Workdir, name string) (runs []transfer.DirectoryRun, _ error) {
+// transfer.DirectoriesCommand for name and only.
+func ListRuns(
+	ctx context.Context, c *cluster.Client, pod string, top *launch.Workdir, name string, only ...string,
+) (runs []transfer.DirectoryRun, _ error) {
 	notice := time.AfterFunc(slowSearch, func() {
 		c.Warn(fmt.Sprintf("still searching directory %s: to search less, pass --workdir %s:DIR", top, top.Claim))
 	})
 	defer notice.Stop()
 
-	err := ReadOutput(ctx, c, pod, transfer.DirectoriesCommand(launch.ClaimDir, top.Dir, name), func(stdout io.Reader) (err error) {
+	err := ReadOutput(ctx, c, pod, transfer.DirectoriesCommand(launch.ClaimDir, top.Dir, name, only...), func(stdout io.Reader) (err error) {
 		runs, err = transfer.ReceiveDirectories(stdout)
 		return err
 	})

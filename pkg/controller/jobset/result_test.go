@@ -96,6 +96,16 @@ func TestResult(t *testing.T) {
 		f.ExpectEvents("Warning MetricsOmitted Pod 0 reports: metrics.json is ignored", "Normal Completed")
 	})
 
+	runWithFixture(t, "workers that have trained apart cause one event", func(t *testing.T, f *fixture) {
+		f.setupTraining()
+		f.Set(f.succeededPod(0, "trainjob-apart/v1\n"+resultMessage), f.succeededPod(1, ""))
+		f.completeJobSet()
+		f.sync(writeStatus)
+		f.sync()
+		f.expectResult(recorded)
+		f.ExpectEvents("Warning TrainedApart Each process has trained its own model", "Normal Completed")
+	})
+
 	for name, opts := range map[string][]builders.TrainJobOption{"without a backoffLimit": nil, "with a backoffLimit": {withBackoffLimit}} {
 		storeAndRemovePod := func(f *fixture) {
 			f.setupPending(builders.TorchSpec(), append(opts, withNumNodes(2))...)
@@ -167,6 +177,24 @@ func TestResult(t *testing.T) {
 		f.syncAndReset()
 		ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
 		f.expectResult(recorded)
+	})
+
+	runWithFixture(t, "of a pod that a suspension has stopped leaves when its successor trains", func(t *testing.T, f *fixture) {
+		f.setupTraining()
+		stopped := f.succeededPod(0, resultMessage)
+		f.c.updatePod(&podinfo.Pod{}, podinfo.FromPod(stopped))
+		f.syncAndReset()
+		f.expectResult(recorded)
+
+		successor := f.succeededPod(0, "")
+		successor.Name, successor.UID = "successor", "successor"
+		successor.CreationTimestamp.Time = stopped.CreationTimestamp.Add(time.Minute)
+		f.c.updatePod(&podinfo.Pod{}, podinfo.FromPod(successor))
+		f.Set(f.succeededPod(1, ""))
+		f.completeJobSet()
+		f.syncAndReset()
+		ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
+		f.expectResult("")
 	})
 
 	runWithFixture(t, "outlives pod 0 if the TrainJob completes at its deadline", func(t *testing.T, f *fixture) {

@@ -181,6 +181,11 @@ func IsSecret(name, value string) bool {
 		return false
 	}
 
+	// Hydra's errors name a setting in this way.
+	if name == "full_key" {
+		return false
+	}
+
 	// The rest of the name can still make it a secret, as in SECRET_INPUT_KEY.
 	if match := dataKeyRegexp.FindStringIndex(name); match != nil && fieldNamesRegexp.MatchString(value) {
 		return secretNameRegexp.MatchString(name[:match[0]])

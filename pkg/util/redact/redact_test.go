@@ -86,6 +86,7 @@ func TestMaskSecretsKeepsOtherText(t *testing.T) {
 		`token = os.environ["HF_TOKEN"]; sorted(rows, key=lambda row: row[0]); columns = ["token", "label"]`,
 		`hf login --token $HF_TOKEN --password "${PASSWORD}"`,
 		"https://example.com/a@b",
+		"    full_key: optimizer.lr\n    full_key: model.layers[0]._target_",
 		"docker://registry:5000/train@sha256:0a1b http://[::1]:80/a@b",
 		"author=me monkey=1 keyboard=us compass=n",
 		"key: nvidia.com/gpu",

@@ -5,9 +5,6 @@ from __future__ import annotations
 import binascii
 import re
 
-# Stands for the identity of a torchrun whose failure the script may be handling. The next torchrun counts as its retry.
-ANY_WORK = "*"
-
 # A script often picks a new port or rendezvous ID for each try. These match one in an option or an environment variable.
 RENDEZVOUS_PATTERN = r"(?i)\0(?:[^\0=]*[-_.])?(?:port[=\0]\d+|rdzv[-_]id[=\0][^\0]*)(?=\0)"
 ADDRESS_PATTERN = r"(?i)(\0[^\0=]*(?:endpoint|url|init[-_]method)[=\0][^\0]*):\d+(?=\0)"

@@ -123,18 +123,21 @@ class RetryTest(ShellTestCase):
     @on_demand
     def test_fallback_that_looks_like_the_first_command(self):
         self.run_lines("torchrun $1 train raise succeed || BATCH=8 torchrun $1 train raise succeed")
-        self.expect_no_result("train-1-1")
+        self.expect_result(0, error="ValueError: train 0", required=True)
 
     @on_demand
-    def test_fallback_after_a_restart(self):
-        train = "torchrun --max-restarts=1 $1 train raise raise succeed"
-        self.run_lines(f"{train} || BATCH=8 {train}")
-        self.expect_no_result("train-1-2")
+    def test_tolerated_fallback_that_looks_like_the_first_command(self):
+        self.run_lines("TRAINJOB_IGNORE_ERRORS=true torchrun $1 train raise succeed || torchrun $1 train raise succeed")
+        self.expect_no_result("train-1-1")
+
+    def test_both_tries_crash_before_an_evaluation(self):
+        self.run_lines("X=$(echo raise)", "torchrun $1 train $X $X || torchrun $1 train $X $X --resume", "torchrun $1 evaluate succeed")
+        self.expect_result(0, error="ValueError: train 0", required=True)
 
     @on_demand
     def test_evaluation_after_a_failed_fallback(self):
         self.run_lines("torchrun $1 train raise raise || BATCH=8 torchrun $1 train raise raise", "torchrun $1 evaluate succeed")
-        self.expect_result(0, error="ValueError: train 1", required=True)
+        self.expect_result(0, error="ValueError: train 0", required=True)
 
     @on_demand
     def test_crash_beside_another_torchrun(self):

@@ -71,6 +71,7 @@ func TestSelectorInvalidInput(t *testing.T) {
 		"status a -l sweep":                     `cannot use --selector with the name "a"`,
 		"wait a -l sweep":                       `cannot use --selector with the name "a"`,
 		"status a --sort-by=loss":               "select the TrainJobs with --selector",
+		"status -l sweep --sort-by=eval_f1":     "add --descending, or --descending=false",
 		"status -l sweep --descending":          "requires a metric",
 		"suspend -l sweep --dry-run=maybe":      "invalid --dry-run value",
 		"cp -l sweep a:out .":                   "omit the name",

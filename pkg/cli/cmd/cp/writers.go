@@ -20,6 +20,7 @@ import (
 	"github.com/trainjob/controller/pkg/cli/transfer"
 	"github.com/trainjob/controller/pkg/cli/workdir"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
@@ -123,9 +124,9 @@ func otherWriters(name string, runs []transfer.Run, jobs map[string]*trainer.Tra
 	switch {
 	case doubtful.Len() == 0:
 	case own == nil:
-		warning = fmt.Sprintf("the directory does not show that %s has started, so its files can be those of %s", name, abbreviate(doubtful))
+		warning = fmt.Sprintf("the directory does not show that %s has started, so its files can be those of %s", name, describeNames(doubtful))
 	default:
-		warning = fmt.Sprintf("the directory does not show whether these runs had ended when %s started: %s", name, abbreviate(doubtful))
+		warning = fmt.Sprintf("the directory does not show whether these runs had ended when %s started: %s", name, describeNames(doubtful))
 	}
 
 	return periods, warning
@@ -177,11 +178,10 @@ func (o *copyOptions) withheldFilesError(c *cluster.Client, d *workdir.Directory
 
 	return fmt.Errorf("did not copy %s, which %s may not have written: %s also ran in directory %s at the time. "+
 		"To copy it anyway, run:\n  %s",
-		abbreviate(result.Withheld), o.name, abbreviate(result.Writers), dir, o.Suggest(c, "cp", dir.Claim+":"+dir.Dir, source, o.destArg))
+		describeNames(result.Withheld), o.name, describeNames(result.Writers), dir, o.Suggest(c, "cp", dir.Claim+":"+dir.Dir, source, o.destArg))
 }
 
-func abbreviate(names sets.Set[string]) string {
-	listed := output.CollapseWhitespace(strings.Join(sets.List(names)[:min(names.Len(), maxListedNames)], ", "))
-
-	return listed + output.TextIf(names.Len() > maxListedNames, fmt.Sprintf(" and %d more", names.Len()-maxListedNames))
+// describeNames formats names that come from a pod.
+func describeNames(names sets.Set[string]) string {
+	return output.CollapseWhitespace(textutil.Abbreviate(sets.List(names), maxListedNames))
 }

@@ -162,7 +162,7 @@ func TestOtherWriters(t *testing.T) {
 			}
 
 			result, dest, warning := copyAs(t, "best", dir, tc.jobs)
-			if got := abbreviate(result.Writers); got != tc.wantWriters {
+			if got := describeNames(result.Writers); got != tc.wantWriters {
 				t.Errorf("got the writers %q, want %q", got, tc.wantWriters)
 			}
 			if !strings.Contains(warning, tc.wantWarning) || (warning == "") != (tc.wantWarning == "") {

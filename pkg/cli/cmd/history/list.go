@@ -9,7 +9,6 @@ import (
 	"math"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -122,12 +121,9 @@ func (o *historyOptions) warnAboutMarks(runs []describe.Run[listedJob]) {
 			names = append(names, run.Name)
 		}
 	}
-	if len(names) > maxNamedRuns {
-		names = append(names[:maxNamedRuns], fmt.Sprintf("and %d more", len(names)-maxNamedRuns))
-	}
 	if len(names) > 0 {
 		o.Stderr.Printf("Warning: the order can be wrong, because the history server may have missed the last %q of %s. "+
-			"That value can be lower or higher\n", o.order.Metric, strings.Join(names, ", "))
+			"That value can be lower or higher\n", o.order.Metric, textutil.Abbreviate(names, maxNamedRuns))
 	}
 }
 

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/cli/output"
 	"github.com/trainjob/controller/pkg/cli/transfer"
 	"github.com/trainjob/controller/pkg/cli/workdir"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // The outcomes of a directory, besides Complete, Failed and Running.
@@ -41,14 +41,16 @@ type directory struct {
 	path string
 	// runs is not empty. The newest run, which is the last to have used the directory, comes last.
 	runs []run
+	// isWaiting is true for the future directory of a TrainJob that has not started. That is its only run.
+	isWaiting bool
 }
 
 // groupByDirectory returns the directories that have runs, sorted by their paths.
-func groupByDirectory(listed []transfer.DirectoryRun) []directory {
+func groupByDirectory(listed []transfer.DirectoryRun, jobs liveJobs) []directory {
 	byPath := map[string][]run{}
 	for _, r := range listed {
 		if r.Error == "" || r.IsWorkdir {
-			byPath[r.Directory] = append(byPath[r.Directory], newRun(r))
+			byPath[r.Directory] = append(byPath[r.Directory], newRun(r, jobs[r.ID]))
 		}
 	}
 
@@ -59,9 +61,6 @@ func groupByDirectory(listed []transfer.DirectoryRun) []directory {
 			runs = writers
 		}
 
-		slices.SortFunc(runs, func(a, b run) int {
-			return cmp.Or(a.end.Compare(b.end), cmp.Compare(max(a.Modified, a.Unpacked), max(b.Modified, b.Unpacked)))
-		})
 		directories = append(directories, directory{path: path, runs: runs})
 	}
 
@@ -110,20 +109,63 @@ func (d directory) outcome() (state trainer.TrainJobState, message string) {
 	newest := d.newest()
 	var overlapping []string
 	for _, r := range d.runs[:len(d.runs)-1] {
-		// A running pod touches its record only every few seconds, so a short run can pass for the later one.
-		if r.Alive || r.end.After(newest.start) {
+		isTied := r.Number != nil && ptr.Equal(r.Number, newest.Number)
+		if isTied || r.Alive || r.end.After(newest.start) || r.outlasts(newest) {
 			overlapping = append(overlapping, cmp.Or(r.Name, "a run without a record"))
 		}
 	}
 	if len(overlapping) > 0 {
-		return stateOverlapped, fmt.Sprintf("%s overlapped with %s, so the files can be those of either", newest.Name, abbreviate(overlapping))
+		return stateOverlapped, fmt.Sprintf("%s overlapped with %s, so the files can be those of either", newest.Name,
+			textutil.Abbreviate(overlapping, maxListedNames))
 	}
 
 	return newest.outcome()
 }
 
-// outcome returns the state of a run whose record is not damaged.
+// describeReplaced returns which earlier run had a value for a metric that the newest run lacks, or "".
+// If metric is "", any one counts.
+func (d directory) describeReplaced(metric string) string {
+	newest := d.newest()
+	if _, value := newest.score(metric); value != "" {
+		return ""
+	}
+
+	for _, r := range slices.Backward(d.runs[:len(d.runs)-1]) {
+		if name, value := r.score(metric); value != "" {
+			return fmt.Sprintf("%s had %s %s, but the later run %s has none, and may have replaced its model",
+				r.Name, name, value, cmp.Or(newest.Name, "without a record"))
+		}
+	}
+
+	return ""
+}
+
+// score returns a metric of a Complete run, or an empty value. If metric is "", it chooses one.
+func (r *run) score(metric string) (name string, value metricValue) {
+	if state, _ := r.outcome(); state != trainer.TrainJobComplete || len(r.record.Metrics) == 0 {
+		return "", ""
+	}
+
+	name = cmp.Or(metric, slices.Min(slices.Collect(maps.Keys(r.record.Metrics))))
+
+	return name, r.record.Metrics[name]
+}
+
+// outcome returns the state of a run whose record is not damaged. A status can only disqualify a run.
 func (r *run) outcome() (state trainer.TrainJobState, message string) {
+	if r.job.isUnfinished() {
+		return cmp.Or(r.job.Status.State, trainer.TrainJobPending), r.job.Status.Message
+	}
+
+	state, message = r.recordedOutcome()
+	if state != trainer.TrainJobFailed && r.job.hasLostModel() {
+		return trainer.TrainJobFailed, r.job.Status.Message
+	}
+
+	return state, message
+}
+
+func (r *run) recordedOutcome() (state trainer.TrainJobState, message string) {
 	last := r.lastAttempt()
 	switch {
 	case r.Path == "":
@@ -141,17 +183,11 @@ func (r *run) outcome() (state trainer.TrainJobState, message string) {
 	case r.record.Elastic:
 		// Pod 0 waits for the pods that train with it. Any other one was removed or lost on the way.
 	case len(r.Unfinished) > 0:
-		return stateUnfinished, "not all pods have succeeded: " + abbreviate(r.Unfinished)
+		return stateUnfinished, "not all pods have succeeded: " + textutil.Abbreviate(r.Unfinished, maxListedNames)
 	case r.LoggedPods > 0 && r.LoggedPods < r.record.Nodes:
 		// A pod that never starts leaves no marker. Without any log, a user has deleted them to free space.
 		return stateUnconfirmed, fmt.Sprintf("only %d of %d pods have a log, so the others may not have started", r.LoggedPods, r.record.Nodes)
 	}
 
 	return trainer.TrainJobComplete, ""
-}
-
-func abbreviate(names []string) string {
-	listed := strings.Join(names[:min(len(names), maxListedNames)], ", ")
-
-	return listed + output.TextIf(len(names) > maxListedNames, fmt.Sprintf(" and %d more", len(names)-maxListedNames))
 }

@@ -60,13 +60,15 @@ func (v *metricValue) UnmarshalJSON(data []byte) error {
 type run struct {
 	transfer.DirectoryRun
 	record record
+	// job is nil if the run's TrainJob is gone.
+	job *liveJob
 	// start and end enclose the time in which the run is known to have used the directory.
 	start time.Time
 	end   time.Time
 }
 
-func newRun(listed transfer.DirectoryRun) run {
-	r := run{DirectoryRun: listed}
+func newRun(listed transfer.DirectoryRun, job *liveJob) run {
+	r := run{DirectoryRun: listed, job: job}
 	if r.Path != "" && r.Problem == "" {
 		if err := json.Unmarshal([]byte(r.Record), &r.record); err != nil {
 			r.Problem = err.Error()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,6 +26,9 @@ import (
 
 // maxCellBytes is the width of the columns DIFFERENCES and MESSAGE. Other output formats have the whole text.
 const maxCellBytes = 160
+
+// maxDirectoriesPerCommand keeps the URL of a command in a pod short enough for a proxy.
+const maxDirectoriesPerCommand = 100
 
 // resultsOptions holds the flags of the results command.
 type resultsOptions struct {
@@ -47,10 +51,11 @@ the arguments, environment variables, sizes and labels in which the listed runs 
 a directory can come first only if its newest run has succeeded in all pods.
 
 With -o name, the command prints each directory as CLAIM:DIR, which --workdir accepts. It prints none, and
-fails, if the last runs of a directory overlapped, a record is damaged, a pod may not have started, or a
-Complete run lacks the metric.
+fails, if the last runs of a directory overlapped, a record is damaged, a pod may not have started, a
+Complete run lacks the metric, or a later run has left a directory without it.
 
-The command reads the records that the run command keeps in each directory. It starts a small pod, as cp does.`,
+The command reads the records that the run command keeps in each directory, and the status of the TrainJobs
+that still exist. It starts a small pod, as cp does.`,
 		Example: `  # List a sweep, with the lowest loss first
   kubectl trainjob results --workdir results -l sweep=lr --sort-by=loss
 
@@ -105,15 +110,43 @@ func (o *resultsOptions) run(ctx context.Context) error {
 	}
 
 	var runs []transfer.DirectoryRun
+	var jobs liveJobs
 	err = o.WithHelperPod(ctx, c, d, workdir.Helper{Command: "results", Memory: resource.MustParse("256Mi")}, func(pod *corev1.Pod) (err error) {
-		runs, err = workdir.ListRuns(ctx, c, pod.Name, top, "")
+		// A TrainJob that is finished in this list has its whole record afterward.
+		if jobs, err = listJobs(ctx, c, top); err != nil {
+			return err
+		}
+
+		runs, err = searchRuns(top, jobs, func(only ...string) ([]transfer.DirectoryRun, error) {
+			return workdir.ListRuns(ctx, c, pod.Name, top, "", only...)
+		})
+
 		return err
 	})
 	if err != nil {
 		return err
 	}
 
-	return o.print(top, runs)
+	return o.print(top, runs, jobs)
+}
+
+// searchRuns returns the runs that list finds by itself, and those in the directories that only a TrainJob shows.
+func searchRuns(top *launch.Workdir, jobs liveJobs, list func(only ...string) ([]transfer.DirectoryRun, error)) ([]transfer.DirectoryRun, error) {
+	runs, err := list()
+	if err != nil {
+		return nil, err
+	}
+
+	for missed := range slices.Chunk(jobs.findMissedDirectories(top, runs), maxDirectoriesPerCommand) {
+		more, err := list(missed...)
+		if err != nil {
+			return nil, err
+		}
+
+		runs = append(runs, more...)
+	}
+
+	return runs, nil
 }
 
 // item is a directory in the structured output, with the record of its newest run.
@@ -125,6 +158,8 @@ type item struct {
 	Message     string                `json:"message,omitempty"`
 	Differences []string              `json:"differences,omitempty"`
 	record
+	// isWaiting is true if the run has no files yet.
+	isWaiting bool
 }
 
 // itemList is the structured output.
@@ -136,8 +171,8 @@ type itemList struct {
 var tableHeader = describe.Row{Leading: []string{"DIRECTORY", "RUN", "STATE"}, Trailing: []string{"DIFFERENCES", "MESSAGE"}}
 
 // print ranks and prints the selected directories.
-func (o *resultsOptions) print(top *launch.Workdir, runs []transfer.DirectoryRun) error {
-	directories, err := o.selectDirectories(top, runs)
+func (o *resultsOptions) print(top *launch.Workdir, runs []transfer.DirectoryRun, jobs liveJobs) error {
+	directories, err := o.selectDirectories(top, runs, jobs)
 	if err != nil {
 		return err
 	}
@@ -149,7 +184,7 @@ func (o *resultsOptions) print(top *launch.Workdir, runs []transfer.DirectoryRun
 
 	rows := make([]describe.Run[item], len(directories))
 	for i, differences := range findDifferences(records) {
-		rows[i] = newRow(top.Claim, directories[i], differences)
+		rows[i] = newRow(top.Claim, directories[i], differences, o.order.Metric)
 	}
 
 	format := o.printer.Format()
@@ -162,7 +197,7 @@ func (o *resultsOptions) print(top *launch.Workdir, runs []transfer.DirectoryRun
 	var names strings.Builder
 	for _, row := range rows {
 		list.Items = append(list.Items, row.Item)
-		if workdir.IsValidDir(row.Name) {
+		if workdir.IsValidDir(row.Name) && !row.Item.isWaiting {
 			names.WriteString(row.Item.Workdir + "\n")
 		}
 	}
@@ -180,7 +215,7 @@ func (o *resultsOptions) print(top *launch.Workdir, runs []transfer.DirectoryRun
 
 // selectDirectories returns the directories that match the selector, or an error if there are none. It
 // warns about what it cannot read, unless that becomes the outcome of a directory.
-func (o *resultsOptions) selectDirectories(top *launch.Workdir, runs []transfer.DirectoryRun) ([]directory, error) {
+func (o *resultsOptions) selectDirectories(top *launch.Workdir, runs []transfer.DirectoryRun, jobs liveJobs) ([]directory, error) {
 	selector, err := labels.Parse(o.selector.String())
 	if err != nil {
 		return nil, err
@@ -195,7 +230,7 @@ func (o *resultsOptions) selectDirectories(top *launch.Workdir, runs []transfer.
 		}
 	}
 
-	all := groupByDirectory(runs)
+	all := append(groupByDirectory(runs, jobs), jobs.listWaiting(runs)...)
 	var selected []directory
 	for _, d := range all {
 		if d.matches(selector) {
@@ -220,11 +255,13 @@ func (o *resultsOptions) selectDirectories(top *launch.Workdir, runs []transfer.
 	return selected, nil
 }
 
-func newRow(claim string, d directory, differences []string) describe.Run[item] {
+func newRow(claim string, d directory, differences []string, metric string) describe.Run[item] {
 	newest := d.newest()
 	state, message := d.outcome()
 	row := describe.Run[item]{Name: d.path, State: state, Metrics: map[string]string{}, MetricsWarning: newest.record.MetricsWarning}
-	row.Item = item{Workdir: claim + ":" + d.path, Name: newest.Name, State: state, Message: message, Differences: differences, record: newest.record}
+	row.Item = item{Workdir: claim + ":" + d.path, Name: newest.Name, State: state, Differences: differences, record: newest.record}
+	row.Item.isWaiting = d.isWaiting
+	row.IsUnfinished = newest.job.isUnfinished() || state == trainer.TrainJobRunning
 
 	switch state {
 	case trainer.TrainJobComplete:
@@ -238,6 +275,13 @@ func newRow(claim string, d directory, differences []string) describe.Run[item] 
 		row.Item.Metrics = nil // Pod 0 can have a result although the run has not succeeded.
 	}
 
+	// A run that only evaluates the best model must not make the second best win.
+	if replaced := d.describeReplaced(metric); replaced != "" && row.Unrankable == "" {
+		row.Unrankable = output.TextIf(metric != "", replaced)
+		message = strings.TrimSuffix(replaced+"; "+cmp.Or(message, row.MetricsWarning), "; ")
+	}
+
+	row.Item.Message = message
 	row.Row = describe.Row{
 		Leading: []string{d.path, newest.Name, string(state)},
 		Trailing: []string{

@@ -17,8 +17,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/cmdutil"
 	"github.com/trainjob/controller/pkg/cli/launch"
 	"github.com/trainjob/controller/pkg/cli/transfer"
@@ -38,6 +40,8 @@ type claim struct {
 	root string
 	// listed holds the output of the script for each top directory, because Python starts slowly.
 	listed map[string][]byte
+	// jobs holds the TrainJobs that still exist.
+	jobs *[]trainer.TrainJob
 }
 
 func newClaim(t *testing.T) claim {
@@ -45,7 +49,7 @@ func newClaim(t *testing.T) claim {
 		t.Skip("install python3")
 	}
 
-	return claim{t: t, root: t.TempDir(), listed: map[string][]byte{}}
+	return claim{t: t, root: t.TempDir(), listed: map[string][]byte{}, jobs: &[]trainer.TrainJob{}}
 }
 
 var epoch = time.Now().Add(-24 * time.Hour).Truncate(time.Second).UTC()
@@ -82,6 +86,26 @@ func (c claim) add(dir, name string, start int, loss any, changes fields) {
 	c.write(recordPath(dir, name), string(text), atMinute(start+10))
 }
 
+// number gives a run a readable plan.
+func (c claim) number(dir, name string, number, start int) {
+	c.write(planPath(dir, name), fmt.Sprintf(`{"id": %q, "number": %d, "new": true}`, name, number), atMinute(start))
+}
+
+// addJob adds the TrainJob of a run.
+func (c claim) addJob(dir, name string, status trainer.TrainJobStatus) {
+	settings, err := json.Marshal(launch.Settings{ID: name, Workdir: &launch.Workdir{Claim: "results", Dir: dir}, Labels: map[string]string{"sweep": "lr"}})
+	must(c.t, err)
+
+	if status.State == trainer.TrainJobComplete || status.State == trainer.TrainJobFailed {
+		status.Conditions = []metav1.Condition{{Type: string(status.State), Status: metav1.ConditionTrue}}
+	}
+	*c.jobs = append(*c.jobs, trainer.TrainJob{
+		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Spec:       trainer.TrainJobSpec{Trainer: &trainer.Trainer{Command: []string{"python3", trainer.RunLauncherPath, string(settings)}}},
+		Status:     status,
+	})
+}
+
 // endedWith returns the changes for a run whose only attempt has the given keys.
 func endedWith(start int, attempt fields) fields {
 	attempt["startTime"] = atMinute(start)
@@ -95,21 +119,28 @@ func (c claim) run(top, flags string) (stdout, stderr string, err error) {
 	parent := cmdutil.NewOptions(genericiooptions.IOStreams{Out: &out, ErrOut: &errOut})
 	o := &resultsOptions{Options: workdir.Options{Options: parent}}
 	cmd := &cobra.Command{SilenceErrors: true, SilenceUsage: true, RunE: func(*cobra.Command, []string) error {
-		if c.listed[top] == nil {
-			command := transfer.DirectoriesCommand(c.root, top, "")
-			script := exec.CommandContext(c.t.Context(), command[0], command[1:]...)
-			script.Stderr = &errOut
-			listed, err := script.Output()
-			if err != nil {
-				return err
+		dir := &launch.Workdir{Claim: "results", Dir: top}
+		jobs := selectJobs(*c.jobs, dir)
+		runs, err := searchRuns(dir, jobs, func(only ...string) ([]transfer.DirectoryRun, error) {
+			key := fmt.Sprint(top, only)
+			if c.listed[key] == nil {
+				command := transfer.DirectoriesCommand(c.root, top, "", only...)
+				script := exec.CommandContext(c.t.Context(), command[0], command[1:]...)
+				script.Stderr = &errOut
+				listed, err := script.Output()
+				if err != nil {
+					return nil, err
+				}
+				c.listed[key] = listed
 			}
-			c.listed[top] = listed
+
+			return transfer.ReceiveDirectories(bytes.NewReader(c.listed[key]))
+		})
+		if err != nil {
+			return err
 		}
 
-		runs, err := transfer.ReceiveDirectories(bytes.NewReader(c.listed[top]))
-		must(c.t, err)
-
-		return o.print(&launch.Workdir{Claim: "results", Dir: top}, runs)
+		return o.print(dir, runs, jobs)
 	}}
 	o.addFlags(cmd)
 	cmd.SetArgs(append([]string{}, strings.Fields(flags)...))
@@ -121,6 +152,7 @@ func (c claim) run(top, flags string) (stdout, stderr string, err error) {
 // Each case adds the directory a to one whose loss is 1.
 func TestBestDirectory(t *testing.T) {
 	const wins, loses = "results:a", "results:other"
+	const replaced = "first had loss 0.1, but the later run second has none, and may have replaced its model"
 	damaged := func(text string) func(claim) {
 		return func(c claim) { c.write(recordPath("a", "a"), text, atMinute(0)) }
 	}
@@ -160,30 +192,95 @@ func TestBestDirectory(t *testing.T) {
 		"continued without the label, and still the best": {setup: continued(fields{"labels": nil}), wantRow: "a second Complete 0.2", wantBest: wins},
 		"continued, and crashed": {
 			setup:   continued(endedWith(20, fields{"endTime": atMinute(30), "exitCode": 1})),
-			wantRow: "a second Failed - - pod 0 exited with code 1", wantBest: loses,
+			wantRow: "a second Failed - - " + replaced + "; pod 0 exited with code 1", wantErr: replaced,
 		},
 		"continued, with a hidden crash": {
 			setup:   continued(endedWith(20, fields{"endTime": atMinute(30), "exitCode": 0, "error": "ValueError"})),
-			wantRow: "a second Failed - - ValueError", wantBest: loses,
+			wantRow: "a second Failed - - " + replaced + "; ValueError", wantErr: replaced,
 		},
 		"continued, and drained": {
 			setup:   continued(endedWith(20, fields{"endTime": atMinute(30), "exitCode": 143})),
-			wantRow: "a second Unfinished", wantBest: loses,
+			wantRow: "a second Unfinished", wantErr: replaced,
 		},
-		"continued, and killed": {setup: continued(endedWith(20, fields{})), wantRow: "a second Unfinished", wantBest: loses},
+		"evaluated without a metric": {setup: continued(fields{"metrics": fields{}}), wantRow: "a second Complete - - " + replaced, wantErr: replaced},
+		"the number of the plan decides against a wrong clock": {
+			setup: func(c claim) {
+				continued(nil)(c)
+				c.number("a", "first", 1, 0)
+				c.number("a", "second", 0, 20)
+			},
+			wantRow: "a first Overlapped", wantErr: "a: first overlapped with second",
+		},
+		"two plans have one number": {
+			setup: func(c claim) {
+				continued(nil)(c)
+				c.number("a", "first", 0, 0)
+				c.number("a", "second", 0, 20)
+			},
+			wantRow: "a second Overlapped", wantErr: "a: second overlapped with first",
+		},
+		"an elastic pod has crashed after pod 0": {
+			setup: func(c claim) {
+				withMarker(fields{"elastic": true})(c)
+				c.addJob("a", "a", trainer.TrainJobStatus{State: trainer.TrainJobFailed, Message: "KeyError"})
+			},
+			wantRow: "a a Failed - - KeyError", wantBest: loses,
+		},
+		"only a later step has failed": {
+			setup: func(c claim) {
+				c.add("a", "a", 0, 0.1, nil)
+				result := &trainer.TrainerStatus{Metrics: []trainer.Metric{{Name: "loss", Source: trainer.MetricSourceResult}}}
+				c.addJob("a", "a", trainer.TrainJobStatus{State: trainer.TrainJobFailed, TrainerStatus: result})
+			},
+			wantRow: "a a Complete 0.1", wantBest: wins,
+		},
+		"a peer of an earlier run has outlived its pod 0": {
+			setup: func(c claim) {
+				continued(nil)(c)
+				c.addJob("a", "first", trainer.TrainJobStatus{State: trainer.TrainJobComplete, CompletionTime: new(metav1.NewTime(atMinute(25)))})
+			},
+			wantRow: "a second Overlapped", wantErr: "a: second overlapped with first",
+		},
+		"an earlier TrainJob has completed in time": {
+			setup: func(c claim) {
+				continued(nil)(c)
+				c.addJob("a", "first", trainer.TrainJobStatus{State: trainer.TrainJobComplete, CompletionTime: new(metav1.NewTime(atMinute(11)))})
+			},
+			wantRow: "a second Complete 0.2", wantBest: wins,
+		},
+		"deep inside another directory": {
+			setup: func(c claim) {
+				c.add("other/tuning/a", "a", 0, 0.1, nil)
+				c.addJob("other/tuning/a", "a", trainer.TrainJobStatus{State: trainer.TrainJobComplete})
+				c.addJob("other/tuning/removed", "removed", trainer.TrainJobStatus{State: trainer.TrainJobComplete})
+			},
+			wantRow: "other/tuning/a a Complete 0.1", wantBest: "results:other/tuning/a",
+		},
+		"queued": {
+			setup:   func(c claim) { c.addJob("a", "a", trainer.TrainJobStatus{State: trainer.TrainJobSuspended}) },
+			wantRow: "a a Suspended", wantBest: loses, wantWarning: "these have not finished: a\n",
+		},
+		"pod 0 has succeeded, and the TrainJob is running": {
+			setup: func(c claim) {
+				c.add("a", "a", 0, 0.1, nil)
+				c.addJob("a", "a", trainer.TrainJobStatus{State: trainer.TrainJobRunning})
+			},
+			wantRow: "a a Running", wantBest: loses, wantWarning: "these have not finished: a\n",
+		},
+		"continued, and killed": {setup: continued(endedWith(20, fields{})), wantRow: "a second Unfinished", wantErr: replaced},
 		"continued, and running": {
 			setup: func(c claim) {
 				continued(endedWith(20, fields{}))(c)
 				must(c.t, os.Chtimes(filepath.Join(c.root, recordPath("a", "second")), time.Time{}, time.Now().Add(time.Hour)))
 			},
-			wantRow: "a second Running", wantBest: loses,
+			wantRow: "a second Running", wantErr: replaced,
 		},
 		"continued by a run without a record": {
 			setup: func(c claim) {
 				c.add("a", "first", 0, 0.1, nil)
 				c.write(planPath("a", "second"), "", atMinute(20))
 			},
-			wantRow: "a - Unknown", wantBest: loses,
+			wantRow: "a - Unknown", wantErr: "the later run without a record has none",
 		},
 		"a later run could not unpack its code": {
 			setup: func(c claim) {
@@ -282,7 +379,7 @@ func TestBestDirectory(t *testing.T) {
 			if best != tc.wantBest || (err != nil) != (tc.wantErr != "") || !strings.Contains(fmt.Sprint(err), tc.wantErr) {
 				t.Errorf("got the names %q and error %v, want %q first and error %q", names, err, tc.wantBest, tc.wantErr)
 			}
-			if (warnings != "") != (tc.wantWarning != "") || !strings.Contains(warnings, tc.wantWarning) {
+			if strings.Contains(warnings, "Warning") != (tc.wantWarning != "") || !strings.Contains(warnings, tc.wantWarning) {
 				t.Errorf("got the warnings %q, want %q", warnings, tc.wantWarning)
 			}
 
@@ -315,6 +412,22 @@ func TestSearch(t *testing.T) {
 		got, stderr, err := c.run(tc.top, tc.flags)
 		if got != tc.want || (err != nil) != (tc.wantErr != "") || !strings.Contains(fmt.Sprint(err, stderr), tc.wantErr) {
 			t.Errorf("%s %s: got %q and error %v %s, want %q and error %q", tc.top, tc.flags, got, err, stderr, tc.want, tc.wantErr)
+		}
+	}
+}
+
+func TestDirection(t *testing.T) {
+	c := newClaim(t)
+	for dir, accuracy := range map[string]float64{"a": 0.91, "b": 0.55, "c": 0.1} {
+		c.add(dir, dir, 0, 0, fields{"metrics": fields{"accuracy": accuracy}})
+	}
+
+	for flag, want := range map[string]string{
+		"--descending":       "First is a, with the highest accuracy: 0.91\n",
+		"--descending=false": "First is c, with the lowest accuracy: 0.1\n",
+	} {
+		if _, stderr, err := c.run(".", "--sort-by=accuracy -o name "+flag); stderr != want || err != nil {
+			t.Errorf("%s: got %q and error %v, want %q", flag, stderr, err, want)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -151,25 +152,25 @@ func (o *runOptions) upload(ctx context.Context, c *cluster.Client, target workd
 		return err
 	}
 
-	for try := 1; ; try++ {
-		err := (&workdir.Options{Options: o.Options}).WithUploadPod(ctx, c, target, send)
-		if ctx.Err() != nil {
-			return false, context.Cause(ctx)
-		}
+	var err error
+	try := 0
+	backoff := wait.Backoff{Duration: time.Second, Factor: 2, Steps: maxUploadTries}
+	_ = wait.ExponentialBackoffWithContext(ctx, backoff, func(ctx context.Context) (done bool, _ error) { // The result is in err.
+		try++
+		err = (&workdir.Options{Options: o.Options}).WithUploadPod(ctx, c, target, send)
 
 		isTemporary := errors.Is(err, transfer.ErrIncomplete) || cluster.IsOutage(err)
-		if !isTemporary || try == maxUploadTries {
-			return sent, err
+		if isTemporary && try < maxUploadTries && ctx.Err() == nil {
+			fmt.Fprintf(o.ErrOut, "Warning: %v; trying again\n", err)
 		}
 
-		delay := time.Second << (try - 1)
-		fmt.Fprintf(o.ErrOut, "Warning: %v; trying again in %s\n", err, delay)
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return false, context.Cause(ctx)
-		}
+		return !isTemporary, nil
+	})
+	if ctx.Err() != nil {
+		return false, context.Cause(ctx)
 	}
+
+	return sent, err
 }
 
 // listDigestsInUse returns the digests of the code of all TrainJobs in the namespace, or nil if they

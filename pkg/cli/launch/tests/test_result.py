@@ -31,6 +31,11 @@ class ResultTest(PodTest):
     def record(self, run="a"):
         return json.loads((self.root.dir / f"trainjob-logs/{run}/run-{run}.json").read_text())
 
+    def test_top_level_numbers_come_first(self):
+        classes = {str(index): dict.fromkeys(["precision", "recall", "f1-score", "support"], 0.5) for index in range(20)}
+        self.run_with_file({**classes, "accuracy": 0.9, "macro avg": classes["0"]})
+        self.assertEqual(self.reported()[1]["accuracy"], 0.9)
+
     def assert_ignored(self, output, reason, run="a"):
         warning, metrics = self.reported()
         self.assertIn(reason, warning)

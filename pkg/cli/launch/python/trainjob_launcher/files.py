@@ -23,8 +23,7 @@ def describe_copy(settings: dict[str, Any], path: pathlib.Path, copy: dict[str, 
     """Returns the lines for a result of Starts.join. path is relative to the working directory."""
     text = f"Copied {saved.describe(copy['files'], copy['bytes'])} that the run had saved, in case the script starts over.\n"
     if copy["crowded"]:
-        more = f" and {copy['moreCrowded']} more directories" if copy["moreCrowded"] else ""
-        text += f"  The copy omits small files in {', '.join(copy['crowded'])}{more}.\n"
+        text += f"  The copy omits small files in {copy['crowded']}.\n"
 
     name = settings["name"]
     fetch = format_command(settings, "cp", f"{name}:{path}", f"../{name}-before-start-{path.parent.name}")

@@ -14,6 +14,7 @@ DIRECTORY = record_reader.LOGS
 MAX_FILE_BYTES = 1 << 30
 MAX_BUFFER_BYTES = 16 << 20
 PIPE_BYTES = 1 << 20
+MAX_LISTED_NAMES = 10
 F_SETPIPE_SZ = 1031  # The fcntl module has it only since Python 3.10.
 
 # After a small read, the pipes collect output for a moment. Waking up for each line would slow down the command.
@@ -118,6 +119,11 @@ def split_unfinished_line(data):
     if len(data) - end > PIPE_BYTES:
         end = len(data)
     return data[:end], data[end:]
+
+
+def abbreviate(names):
+    more = len(names) - MAX_LISTED_NAMES
+    return ", ".join(names[:MAX_LISTED_NAMES]) + (f" and {more} more" if more > 0 else "")
 
 
 def write_stream(stream, data):

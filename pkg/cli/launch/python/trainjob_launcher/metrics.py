@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import json
 import math
 import os
@@ -73,18 +74,19 @@ def is_quoted_number(value: Any) -> bool:
 
 
 def flatten(document: dict[str, Any]) -> Iterator[tuple[str, Any]]:
-    """Yields the values that are not objects. It cuts a name that is too long, which each nested value would otherwise repeat."""
-    levels = [("", iter(document.items()))]
-    while levels:
-        prefix, items = levels[-1]
-        for key, value in items:
+    """Yields the values that are not objects, level by level, so that a summary precedes the details of each class.
+
+    It cuts a name that is too long, which each nested value would otherwise repeat.
+    """
+    objects = collections.deque([("", document)])
+    while objects:
+        prefix, items = objects.popleft()
+        for key, value in items.items():
             name = (prefix + key)[: MAX_CHARACTERS + 1]
             if isinstance(value, dict):
-                levels.append((f"{name}.", iter(value.items())))
-                break
-            yield name, value
-        else:
-            levels.pop()
+                objects.append((f"{name}.", value))
+            else:
+                yield name, value
 
 
 def check_writer(directory: pathlib.Path, name: str, run: str, written: float) -> None:

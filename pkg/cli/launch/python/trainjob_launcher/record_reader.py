@@ -5,11 +5,13 @@ The scripts of kubectl trainjob import this file too, in pods that lack the laun
 
 from __future__ import annotations
 
+import calendar
 import json
 import os
 import pathlib
 import re
 import stat
+import time
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
@@ -20,6 +22,8 @@ MAX_FILE_BYTES = 1 << 20
 GONE_SECONDS = 30
 RECORD_NAME = re.compile(r"run-(.+)\.json")
 MARKER_NAME = re.compile(r"(run-.+\.json)\.(pod-.+)-unfinished")
+# Every launcher has written a plan's ID and number first. The rest can have megabytes.
+PLAN_START = re.compile(rb'\{"id": "[^"]*", "number": (\d{1,9}),')
 LOG_NAME = re.compile(r"(pod-.+)-attempt-\d+\.log")
 
 
@@ -48,6 +52,58 @@ class Content(NamedTuple):
         if self.problem:
             return 0
         return self.modified + (0 if "endTime" in self.values["attempts"][-1] else GONE_SECONDS)
+
+
+class Run(NamedTuple):
+    """A run that has a record, or has unpacked its code, or both."""
+
+    id: str
+    # The number of its plan, if that is readable, and when the plan was written, or else 0.
+    number: int | None
+    unpacked: float
+    # Both are None if it has no record.
+    entry: Entry | None
+    content: Content | None
+
+    def last_use(self) -> float:
+        """Returns when it was last seen. A copy of a directory can have other modification times, so a recorded end comes first."""
+        try:
+            return parse_time(self.content.values["attempts"][-1]["endTime"])  # type: ignore[union-attr]
+        except (AttributeError, LookupError, TypeError, ValueError):
+            return int(self.last_write())
+
+    def last_write(self) -> float:
+        return max(self.unpacked, self.content.modified if self.content else 0)
+
+
+def list_runs(directory: pathlib.Path) -> list[Run]:
+    """Returns the runs of a directory. The newest one, whose files the directory has, comes last.
+
+    The numbers of the plans need no clock, so they order the runs that have one. Times only place the others among them.
+    """
+    starts = find_starts(directory)
+    runs = [
+        Run(entry.id, read_number(directory, entry.id), starts.get(entry.id, 0), entry, try_read(entry.path)) for entry in find(directory)
+    ]
+    recorded = {run.id for run in runs}
+    runs += (Run(run, read_number(directory, run), start, None, None) for run, start in starts.items() if run not in recorded)
+
+    runs.sort(key=lambda run: (run.last_use(), run.last_write()))
+    by_number = iter(sorted((run for run in runs if run.number is not None), key=lambda run: run.number or 0))
+    return [run if run.number is None else next(by_number) for run in runs]
+
+
+def read_number(directory: pathlib.Path, run: str) -> int | None:
+    try:
+        with open(os.open(get_plan_path(directory, run), os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as file:
+            start = PLAN_START.match(file.read(512) or b"")
+    except OSError:
+        return None
+    return int(start[1]) if start else None
+
+
+def parse_time(text: str) -> int:
+    return calendar.timegm(time.strptime(text, "%Y-%m-%dT%H:%M:%SZ"))
 
 
 def get_path(directory: pathlib.Path, name: str, run: str) -> pathlib.Path:

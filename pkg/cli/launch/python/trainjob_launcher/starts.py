@@ -33,7 +33,6 @@ MARKER = "since"
 KEPT = "kept"
 TEMPORARY = "tmp-"
 MAX_PULSE_SECONDS = 2
-MAX_NAMED_DIRECTORIES = 10
 
 RUNNING = "running"
 STOPPING = "stopping"
@@ -145,12 +144,7 @@ class Starts:
             earlier_bytes = sum(saved.measure(kept, None)[1] for kept in self.path.glob(f"[0-9]*/{KEPT}"))
             copy = keep.Copy(self.directory, self.path / str(number) / MARKER, earlier_bytes)
             copy.write(self.staging / KEPT)
-            description = {
-                "files": len(copy.files),
-                "bytes": copy.total_bytes,
-                "crowded": copy.crowded[:MAX_NAMED_DIRECTORIES],
-                "moreCrowded": len(copy.crowded[MAX_NAMED_DIRECTORIES:]),
-            }
+            description = {"files": len(copy.files), "bytes": copy.total_bytes, "crowded": log.abbreviate(copy.crowded)}
 
         os.listdir(self.staging / "pods")  # It is gone if another pod has taken this copy for abandoned.
         saved.write_marker(self.staging / MARKER, json.dumps(description))
