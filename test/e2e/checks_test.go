@@ -16,6 +16,7 @@ import (
 	"github.com/trainjob/controller/test/e2e/testbed"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
+	"github.com/trainjob/controller/test/util/nodes"
 )
 
 // documentedChecksRuntime returns the runtime with driver-check and nccl-check from the preflight guide, for CPUs.
@@ -94,6 +95,24 @@ func TestCustomChecks(t *testing.T) {
 		givenCustomChecks(t, "nodes with an old driver", "535.104.05", unchanged).
 			then("the TrainJob fails without a restart", expectPreflightFailure("PreflightFailed", 0)).
 			then("its status names the check and its last line", expectMessage("driver 535.104.05 is older than 580", "container driver-check"))
+	})
+
+	t.Run("BrokenNodes", func(t *testing.T) {
+		t.Parallel()
+		onePod := builders.Trainer(trainer.Trainer{Command: []string{"true"}, NumNodes: new(int32(1))})
+		givenCustomChecks(t, "only broken nodes are free", "NVIDIA-SMI has failed; exit 9", unchanged, onePod).
+			then("each node is excluded", func(s *scenario) {
+				for _, node := range nodes.Names {
+					s.waitForEvent("NodeExcluded", "DriverNotResponding", node)
+				}
+			}).
+			then("the TrainJob waits for another", func(s *scenario) {
+				env.WaitForState(s.t, s.namespace, s.job, trainer.TrainJobPending, "Unschedulable", defaultTimeout)
+				s.checkCountedFailures(0)
+			}).
+			then("the guide's commands show the metric of the alert", func(s *scenario) {
+				harness.ExpectOutput(s.t, readMetricsAsDocumented(s.t), `trainjob_controller_node_faults_total{node="`+nodes.Names[0]+`"} …`)
+			})
 	})
 
 	t.Run("Typo", func(t *testing.T) {

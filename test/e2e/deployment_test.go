@@ -46,6 +46,23 @@ func TestProfilingPortForward(t *testing.T) {
 	})
 }
 
+// readMetricsAsDocumented can be called once.
+func readMetricsAsDocumented(t *testing.T) (metrics string) {
+	const page = "admin/operations.md"
+	shell := env.NewShell(t)
+	shell.Run(t, harness.Commands(t, page, "kubectl create"))
+	shell.Start(t, harness.Commands(t, page, "kubectl port-forward"))
+	harness.Eventually(t, defaultTimeout, func() string {
+		var err error
+		if metrics, err = shell.Try(t, harness.Commands(t, page, "curl")); err != nil {
+			return fmt.Sprintf("got error %v: %s", err, metrics)
+		}
+		return ""
+	})
+
+	return metrics
+}
+
 func logControllerOnFailure(t *testing.T) {
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -42,7 +42,12 @@ spec:
                   - sh
                   - -c
                   - |
-                    version=$(nvidia-smi --id=0 --query-gpu=driver_version --format=csv,noheader) || { echo "$version"; exit 21; }
+                    version=$(nvidia-smi --id=0 --query-gpu=driver_version --format=csv,noheader) || {
+                      echo "$version"
+                      echo '{"apiVersion": "preflight.trainer.kubeflow.org/v1alpha1", "kind": "PreflightReport", "outcome": "Reschedule",
+                        "scope": "Node", "reason": "DriverNotResponding", "message": "nvidia-smi failed"}' > /dev/termination-log
+                      exit 21
+                    }
                     [ "${version%%.*}" -ge 580 ] || { echo "driver $version is older than 580"; exit 30; }
                 - name: nccl-check
                   image: *image

@@ -11,8 +11,8 @@ import (
 	"github.com/trainjob/controller/pkg/cli/output"
 )
 
-// FieldManager identifies the plugin's writes.
-const FieldManager = "kubectl-trainjob"
+// FieldManager identifies the plugin's writes. Flux undoes those of any manager whose name starts with "kubectl".
+const FieldManager = "trainjob-plugin"
 
 // ChangeOptions holds the flags of the commands that change or create TrainJobs.
 type ChangeOptions struct {

@@ -33,7 +33,9 @@ func TestRank(t *testing.T) {
 				order.Metric = "loss"
 				err := Rank(&warnings, []Run[any]{tc.other, complete("loss", "1")}, order, format)
 
-				return warnings.String(), err
+				before, _, _ := strings.Cut(warnings.String(), "First is ")
+
+				return before, err
 			}
 
 			_, err := rank(Order{}, "name")

@@ -101,7 +101,7 @@ func createHelperPod(ctx context.Context, c *cluster.Client, v variants, giveUp 
 		defer cancel()
 
 		if pod, _, err = v.admit(createCtx, c); err == nil {
-			_, err = c.Core.Pods(c.Namespace).Create(createCtx, pod, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
+			_, err = cluster.Create(createCtx, c.Core.Pods(c.Namespace), pod, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
 		}
 		if !trainjob.ExceededQuota(err) {
 			return true, nil

@@ -183,6 +183,7 @@ func TestResult(t *testing.T) {
 		f.setupTraining()
 		stopped := f.succeededPod(0, resultMessage)
 		f.c.updatePod(&podinfo.Pod{}, podinfo.FromPod(stopped))
+		f.Delete(stopped)
 		f.syncAndReset()
 		f.expectResult(recorded)
 

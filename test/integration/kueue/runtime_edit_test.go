@@ -97,6 +97,17 @@ func TestRuntimeEdit(t *testing.T) {
 			spec: builders.TorchSpec(),
 			edit: func(spec *trainer.TrainingRuntimeSpec) { *spec = harness.WithBackoffLimit(*spec, 3) },
 		},
+		"limits and worker hook": {
+			spec: builders.TorchSpec(),
+			edit: func(spec *trainer.TrainingRuntimeSpec) {
+				spec.MLPolicy.Torch.WorkerHook = trainer.WorkerHookEnabled
+				spec.RunPolicy = &trainer.RunPolicy{
+					ActiveDeadlineSeconds:   new(int64(3600)),
+					ProgressDeadlineSeconds: new(int32(600)),
+					TTLSecondsAfterFinished: new(int32(3600)),
+				}
+			},
+		},
 		"environment variable": {
 			spec: builders.TorchSpec(), warns: true, requeues: true,
 			edit: func(spec *trainer.TrainingRuntimeSpec) {
