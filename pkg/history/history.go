@@ -13,6 +13,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/history/ledger"
 	"github.com/trainjob/controller/pkg/history/timeline"
 )
 
@@ -147,8 +148,11 @@ type Record struct {
 	// LastSeen is until when a TrainJob was observed, if its end was not. AdvanceTo sets it for
 	// clients, which do not receive LastUpdateTime.
 	LastSeen time.Time `json:"lastSeen,omitzero"`
-	// GPUHours is the GPU time of the recorded pods. It is not stored: AdvanceTo computes it.
-	GPUHours float64 `json:"gpuHours,omitempty"`
+	// Ledger is the stored result of Account, or nil.
+	Ledger *ledger.Ledger `json:"-"`
+	// GPUHours is the GPU time of the training pods, and GPUSeconds divides it. AdvanceTo computes both.
+	GPUHours   float64        `json:"gpuHours,omitempty"`
+	GPUSeconds ledger.Seconds `json:"gpuSeconds,omitzero"`
 	// GPUHoursUncertain is true if a pod, or the end of one, can be missing from the record.
 	GPUHoursUncertain bool `json:"gpuHoursUncertain,omitempty"`
 	// Pruned names what the size limit has removed from the record, such as "pods". Later objects are stored again.
@@ -247,6 +251,37 @@ type Page struct {
 	Previous string `json:"-"`
 }
 
+// GroupKey selects the key that Reader.ForEachLedger passes with each ledger.
+type GroupKey int
+
+// Values of GroupKey. The key of a TrainJob is NAMESPACE/NAME/UID.
+const (
+	GroupByNamespace GroupKey = iota
+	GroupByRuntime
+	GroupByTrainJob
+	GroupByLabel
+)
+
+// LedgerQuery selects the TrainJobs that match the filters of Query, and whose ledgers overlap a period.
+type LedgerQuery struct {
+	Query
+	Since   time.Time
+	Until   time.Time
+	GroupBy GroupKey
+	// Label is the key of the label for GroupByLabel.
+	Label string
+}
+
+// Coverage describes the times from which TrainJobs can be missing.
+type Coverage struct {
+	// Start is when the first server began to record.
+	Start time.Time
+	// Gaps is sorted, and can begin with the time before Start.
+	Gaps []timeline.Gap
+	// PurgedUntil holds the latest deletion time of a purged record, by namespace.
+	PurgedUntil map[string]time.Time
+}
+
 // Reader provides read access to TrainJob history.
 type Reader interface {
 	// List returns the TrainJobs that match q. Query performance does not depend on the page offset.
@@ -265,4 +300,9 @@ type Reader interface {
 	Runtimes(ctx context.Context) ([]string, error)
 	// WatchedUntil returns the last time at which a server was watching the cluster, or zero.
 	WatchedUntil(ctx context.Context) (time.Time, error)
+	// ForEachLedger calls visit with each matching ledger, until it returns an error. visit can modify the ledger, but
+	// must not keep it. The ledger is nil if the record is from an earlier version, and has none yet.
+	ForEachLedger(ctx context.Context, q LedgerQuery, visit func(key string, l *ledger.Ledger) error) error
+	// Coverage returns what the records cover.
+	Coverage(ctx context.Context) (Coverage, error)
 }

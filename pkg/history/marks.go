@@ -6,6 +6,7 @@ import (
 	"time"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/history/ledger"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/trainjob/results"
 )
@@ -21,7 +22,8 @@ const (
 		"Times, restarts and GPU-hours can be too low. Metrics, progress and sizes can be too low or too high."
 )
 
-func markIf(isUncertain bool) string {
+// MarkIf returns UncertainMark or "".
+func MarkIf(isUncertain bool) string {
 	if isUncertain {
 		return UncertainMark
 	}
@@ -30,14 +32,22 @@ func markIf(isUncertain bool) string {
 
 // Mark returns the prefix of the values that the status provides, which include all numbers of the
 // summary: UncertainMark or "".
-func (s Summary) Mark() string { return markIf(s.Uncertain) }
+func (s Summary) Mark() string { return MarkIf(s.Uncertain) }
 
 // ObservedMark returns the prefix of the values that only the server's observations provide, such as
 // the time in a phase, or the minimum of a metric. It requires AdvanceTo.
-func (r *Record) ObservedMark() string { return markIf(r.Uncertain || r.Incomplete) }
+func (r *Record) ObservedMark() string { return MarkIf(r.Uncertain || r.Incomplete) }
+
+// DeletionPrefix returns "by " if the deletion was not observed, so that Deleted is only when it was noticed.
+func (s Summary) DeletionPrefix() string {
+	if s.Uncertain || s.DeletionReason == DeletionReasonUnknown {
+		return "by "
+	}
+	return ""
+}
 
 // GPUHoursMark returns the prefix of GPUHours. It requires AdvanceTo.
-func (r *Record) GPUHoursMark() string { return markIf(r.GPUHoursUncertain) }
+func (r *Record) GPUHoursMark() string { return MarkIf(r.GPUHoursUncertain) }
 
 // MetricMark returns the prefix of the last value of a metric. It requires AdvanceTo.
 func (r *Record) MetricMark(name string) string {
@@ -49,14 +59,10 @@ func (r *Record) MetricMark(name string) string {
 }
 
 // setMarks sets Incomplete and GPUHoursUncertain.
-func (r *Record) setMarks(t *timeline.Timeline) {
+func (r *Record) setMarks(t *timeline.Timeline, l *ledger.Ledger) {
 	// Anything can come and go during a gap, as when an elastic TrainJob scales up and down again.
 	r.Incomplete = r.Uncertain || len(r.Gaps) > 0 || t.IsIncomplete() || slices.Contains(r.Pruned, "metrics")
-
-	droppedPods := len(r.Pods) >= MaxObjects || slices.Contains(r.Pruned, "pods")
-	lacksPods := droppedPods || slices.ContainsFunc(t.Attempts, func(a timeline.Attempt) bool { return len(a.Rows) == 0 })
-	mayHaveGPUs := r.TrainJob.Status.Resources.GPUsPerNode > 0 || r.Runtime == "" // Only a placeholder has no runtime.
-	r.GPUHoursUncertain = mayHaveGPUs && (r.Incomplete || lacksPods)
+	r.GPUHoursUncertain = l.UsesGPUs && (l.Uncertain || len(r.Gaps) > 0)
 }
 
 // MarkStale is like Summary.MarkStale. If the TrainJob has ended since that time, it adds a gap instead.

@@ -61,7 +61,8 @@ func (r *Record) AdvanceTo(now time.Time) {
 		r.LastSeen = r.EndTime(now)
 	}
 
-	t := r.Timeline(now)
-	r.GPUHours = t.GPUHours
-	r.setMarks(t)
+	l := r.Account()
+	r.GPUSeconds = l.Sum(0, now.Unix())
+	r.GPUHours = r.GPUSeconds.Hours()
+	r.setMarks(r.Timeline(now), l)
 }

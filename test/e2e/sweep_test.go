@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -96,7 +97,8 @@ func TestPluginSweep(t *testing.T) {
 	}
 
 	run("kubectl delete trainjobs --all --cascade=foreground\n")
-	names := strings.Fields(run("kubectl trainjob results --workdir results --sort-by loss -o name 2> /dev/null\n"))
+	// The evaluations have reported no loss.
+	names := strings.Fields(run("kubectl trainjob results --workdir results --sort-by loss --allow-missing -o name 2> /dev/null\n"))
 	if len(names) != 10 || names[0] != "results:"+best {
 		t.Fatalf("got the directories %q, want those of both sweeps and evaluations, starting with %s", names, best)
 	}
@@ -241,7 +243,7 @@ while [ -n "$2" ] && [ ! -e continue ]; do sleep 0.1; done; exit ${2:-0}`
 	t.Run("LatePeer", func(t *testing.T) {
 		p, claim := newSweep(t)
 		p.job = "slow"
-		slow := p.run("--workdir=results:shared", "--", "sh", "train.sh", "0.5", "0")
+		slow := p.run("--workdir=results:shared", "--", "sh", "train.sh", "0.5", "0").WaitFor("Pending")
 		waitForPodZero(p)
 		rank(p, "-o=name").ExpectExit(0, "these have not finished: shared", "First is other")
 
@@ -256,6 +258,12 @@ while [ -n "$2" ] && [ ! -e continue ]; do sleep 0.1; done; exit ${2:-0}`
 		p, _ := newSweep(t)
 		_, spec := testbed.ExampleWithRuntime("torch", "torch-elastic")
 		p.mountShared(&spec)
+		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimitPerIndex = new(int32(0))
+		// Otherwise, the Job would have a second or so in which to notice the crash before it succeeds.
+		pod := firstPod(&spec)
+		pod.Containers = append(pod.Containers, corev1.Container{
+			Name: "slow", Image: testbed.DebianImage, Command: []string{"sh", "-c", `trap exit TERM; [ $JOB_COMPLETION_INDEX != 0 ] || sleep 600 & wait`},
+		})
 		env.NewNamedRuntime(t, p.namespace, "elastic", spec)
 
 		p.job = "elastic"

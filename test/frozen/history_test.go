@@ -12,6 +12,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/store"
+	"github.com/trainjob/controller/pkg/history/usage"
 	"github.com/trainjob/controller/test/util/postgres"
 )
 
@@ -81,6 +82,7 @@ func testDatabase(t *testing.T, r Recording, database, recordsFile string) {
 		case "Running":
 			delete(want, "runSeconds")
 			delete(want, "gpuHours")
+			delete(want, "gpuSeconds")
 		case "Suspended":
 			delete(want, "queueSeconds")
 		}
@@ -88,6 +90,7 @@ func testDatabase(t *testing.T, r Recording, database, recordsFile string) {
 		// The server derives these values from the stored ones.
 		advanced := *record
 		advanced.AdvanceTo(record.Created.Add(time.Hour))
+		record.GPUSeconds = advanced.GPUSeconds
 		record.GPUHours = advanced.GPUHours
 		record.GPUHoursUncertain = advanced.GPUHoursUncertain
 		record.Incomplete = advanced.Incomplete
@@ -100,9 +103,33 @@ func testDatabase(t *testing.T, r Recording, database, recordsFile string) {
 		}
 	}
 
+	testUsage(t, db, page.Jobs)
+
 	latest, err := db.Latest(t.Context(), page.Jobs[0].Namespace, "running")
 	must(t, err)
 	testContinuedRecord(t, db, latest)
+}
+
+// testUsage checks that each record has the figures of its page in a report.
+func testUsage(t *testing.T, db *store.Store, jobs []history.Summary) {
+	_, err := db.AccountMigrated(t.Context())
+	must(t, err)
+
+	now := jobs[0].Created.Add(time.Hour)
+	report, err := usage.NewReport(t.Context(), db, usage.Query{Query: history.Query{Now: now}, Until: now, By: usage.ByTrainJob})
+	must(t, err)
+	if len(report.Rows) != len(jobs) {
+		t.Errorf("the report has %d rows, want %d", len(report.Rows), len(jobs))
+	}
+
+	for _, row := range report.Rows {
+		record, err := db.Record(t.Context(), row.UID)
+		must(t, err)
+		record.AdvanceTo(now)
+		if row.GPUSeconds != record.GPUSeconds || (record.Name == "failed" && row.FailedAttempts == 0) {
+			t.Errorf("got %+v, want %+v and the failed attempts", row, record.GPUSeconds)
+		}
+	}
 }
 
 // testContinuedRecord adds to the record of an unfinished TrainJob, and creates another record.

@@ -99,13 +99,13 @@ func TestFrozenWorkdirRestart(t *testing.T) {
 		}
 
 		spec := decode[trainer.TrainJob](t, r, "TrainJob", "restarted").Spec.Trainer
-		c.run(t, slices.Concat(spec.Command, spec.Args), "first used by this TrainJob", "TRAINJOB_ATTEMPT=3")
+		c.run(t, slices.Concat(spec.Command, spec.Args), "first used by this TrainJob)\nstep 300\n", "TRAINJOB_ATTEMPT=3")
 		c.expectFiles(t, map[string]string{
 			"checkpoint": "300",
 			"config.txt": "changed by the program",
 			"trainjob-logs/restarted/pod-0-attempt-001.log": "step 100\n",
 			"trainjob-logs/restarted/pod-0-attempt-002.log": "step 200\n",
-			"trainjob-logs/restarted/pod-0-attempt-003.log": "step 300\n",
+			"trainjob-logs/restarted/pod-0-attempt-003.log": "B) in gpt on claim results\n",
 		})
 	})
 }

@@ -12,8 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/wait"
 	_ "modernc.org/sqlite" // Registers the driver.
 
+	"github.com/trainjob/controller/pkg/util/shell"
 	"github.com/trainjob/controller/test/util/cluster"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -79,11 +81,29 @@ func (b *bench) runHistoryScenario(ctx context.Context) (err error) {
 func (env *environment) measureHistory(ctx context.Context, builds []command, records int) (err error) {
 	addresses := map[string]string{}
 	for _, build := range builds {
+		database := filepath.Join(env.bench.dir, fmt.Sprintf("history-%s-%d.db", build.name, records))
+		if err := seedHistory(ctx, database, records); err != nil {
+			return fmt.Errorf("failed to create the database: %w", err)
+		}
+
 		var server *process
-		if server, addresses[build.name], err = env.startHistoryServer(ctx, build, records); err != nil {
+		if server, addresses[build.name], err = env.startHistoryServer(ctx, build, database); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, server.stop()) }()
+
+		recorder := env.bench.results.recorder("history", build.name, records)
+		recorder.recordDuration("start, with migrations", time.Since(server.started))
+
+		// The server computes the usage of the migrated records in the background.
+		err = wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {
+			body, _ := harness.Get(ctx, "http://"+addresses[build.name]+"/api/v1/usage")
+			return !strings.Contains(body, "still adding up"), nil
+		})
+		if err != nil {
+			return err
+		}
+		recorder.recordDuration("start, until usage is complete", time.Since(server.started))
 	}
 
 	const repetitions = 41
@@ -118,26 +138,18 @@ func (env *environment) measureHistory(ctx context.Context, builds []command, re
 	return nil
 }
 
-// startHistoryServer starts a build with a database of its own, and returns it with the address of its web UI.
-func (env *environment) startHistoryServer(ctx context.Context, build command, records int) (*process, string, error) {
-	database := filepath.Join(env.bench.dir, fmt.Sprintf("history-%s-%d.db", build.name, records))
-	if err := seedHistory(ctx, database, records); err != nil {
-		return nil, "", fmt.Errorf("failed to create the database: %w", err)
-	}
+// startHistoryServer starts a build, and returns it with the address of its web UI.
+func (env *environment) startHistoryServer(ctx context.Context, build command, database string) (*process, string, error) {
 	address, err := harness.FreeAddress()
 	if err != nil {
 		return nil, "", err
 	}
 
 	build.line += " --kubeconfig {kubeconfig} --bind-address {address} --metrics-secure=false --web-bind-address " + address +
-		" --retention-period 0 --retention-size 0 --retention-size-per-namespace 0 --database " + database
+		" --retention-period 0 --retention-size 0 --retention-size-per-namespace 0 --database " + shell.Quote([]string{database})
 	server, err := env.startController(ctx, build)
-	if err != nil {
-		return nil, "", err
-	}
 
-	env.bench.results.recorder("history", build.name, records).recordDuration("start, with migrations", time.Since(server.started))
-	return server, address, nil
+	return server, address, err
 }
 
 // seedHistory creates a database from the oldest frozen one, with the given number of additional records.

@@ -73,6 +73,7 @@ func run(ctx context.Context, o *options, out *os.File) (_ *results, err error) 
 		"upload":    b.runUploadScenario,
 		"packages":  b.runPackagesScenario,
 		"history":   b.runHistoryScenario,
+		"usage":     b.runUsageScenario,
 	}
 	var errs []error
 	for _, name := range o.scenarios {

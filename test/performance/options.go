@@ -14,7 +14,7 @@ import (
 )
 
 // scenarios lists all scenarios in their default order.
-var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "plugin", "upload", "packages", "history"}
+var scenarios = []string{"life", "queued", "scale", "pods", "neighbors", "large", "plugin", "upload", "packages", "history", "usage"}
 
 // options holds the command-line options. parseOptions describes them.
 type options struct {
@@ -64,7 +64,7 @@ func parseOptions(args []string) (*options, error) {
 	fs.IntVar(&o.largeJobs, "large-jobs", 10, "neighbors: number of TrainJobs with thousands of tolerations")
 	fs.IntVar(&o.neighbors, "neighbors", 5000, "neighbors: number of TrainJobs to create in a burst in the noisy neighbor's namespace")
 	large := fs.String("large", "250,2000", "large: comma-separated numbers of pods, in ascending order; -n does not override it")
-	history := fs.String("history", "2000,200000", "history: comma-separated numbers of records, in ascending order; -n does not override it")
+	history := fs.String("history", "2000,200000", "history and usage: comma-separated numbers of records, in ascending order; -n does not override it")
 	fs.StringVar(&o.historyBefore, "history-before", "", "history: path to a previous build of trainjob-history to compare with")
 	plugin := fs.String("plugin", "50,500",
 		"plugin: comma-separated numbers of TrainJobs in a sweep, in ascending order, with which the other inputs grow; -n does not override it")

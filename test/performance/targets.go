@@ -45,6 +45,7 @@ var targets = []target{
 	{scenario: "packages", metric: packagesRatio, bound: 1.3},
 	{scenario: "packages", metric: packagesInstallations, bound: 1},
 	{scenario: "history", metric: historyListRatio, bound: 1.2},
+	{scenario: "usage", metric: usageSlowest, bound: 1},
 }
 
 // checkTargets prints a line for each measured target, and returns an error if any target is missed. It evaluates the

@@ -79,7 +79,7 @@ func addConstants(constants map[string]constant, group *ast.GenDecl) {
 	}
 }
 
-// TestLabelDocs generates a row from the comment of each constant that is the key of a label or an annotation.
+// TestLabelDocs generates a row from the first sentence about each constant that is the key of a label or an annotation.
 func TestLabelDocs(t *testing.T) {
 	constants := readConstants(t)
 	replaceConstant := func(name string) string {
@@ -102,13 +102,14 @@ func TestLabelDocs(t *testing.T) {
 			if !found {
 				t.Fatalf("%s needs a comment that starts with its name", name)
 			}
+			text, _, _ = strings.Cut(strings.TrimSuffix(text, "."), ". ")
 			text = regexp.MustCompile(`\b(Label|Annotation|Container)[A-Z]\w+`).ReplaceAllStringFunc(strings.TrimPrefix(text, "is "), replaceConstant)
 			rows[c.value] = strings.ToUpper(text[:1]) + strings.ReplaceAll(text[1:], "*", `\*`)
 		}
 
 		fmt.Fprintf(&tables, "\n## %ss\n\n| Key | Description |\n|---|---|\n", kind)
 		for _, key := range slices.Sorted(maps.Keys(rows)) {
-			fmt.Fprintf(&tables, "| `%s` | %s |\n", key, rows[key])
+			fmt.Fprintf(&tables, "| `%s` | %s. |\n", key, rows[key])
 		}
 	}
 

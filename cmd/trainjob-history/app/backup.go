@@ -87,8 +87,10 @@ func newRestoreCommand() *cobra.Command {
 		Use:   "restore FILE",
 		Short: "Add the records of a backup to the database",
 		Long: `Add the records of the backup FILE to a SQLite or PostgreSQL database that the history
-server has created. If FILE is -, read the backup from standard input. Nothing is
-removed. You can run this command while the server is running. Restart it afterward.`,
+server has created. If FILE is -, read the backup from standard input. It can be
+compressed with gzip. Nothing is removed.
+
+You can run this command while the server is running. Restart it afterward.`,
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -22,6 +22,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/ledger"
 	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/results"
@@ -45,6 +46,7 @@ type world struct {
 	// attempt is added to the status if the current attempt fails.
 	attempt trainer.AttemptRecord
 
+	meter  meter
 	steady *fixture
 	flaky  *fixture
 	isDown bool
@@ -90,11 +92,11 @@ func (w *world) publish(object metav1.Object, change watch.EventType) {
 
 // wait lets time pass, during which the flaky server may stop or start.
 func (w *world) wait() {
-	w.now = w.now.Add(time.Duration(1+w.random.IntN(600)) * time.Second)
+	w.pass(time.Duration(1+w.random.IntN(600)) * time.Second)
 	if w.random.Float64() < w.outageRate {
 		w.setDown(!w.isDown)
 	}
-	w.now = w.now.Add(time.Second)
+	w.pass(time.Second)
 }
 
 func (w *world) setDown(down bool) {
@@ -186,6 +188,7 @@ func (w *world) addPods() {
 
 // stopPods deletes the pods, which take some time to terminate.
 func (w *world) stopPods() {
+	w.meter.phase = ledger.Stopping
 	for _, pod := range w.pods {
 		pod.DeletionTimestamp = new(metav1.NewTime(w.now.Add(time.Hour)))
 		w.publish(pod, watch.Modified)
@@ -215,6 +218,7 @@ func (w *world) deleteJobSet() {
 }
 
 func (w *world) start() {
+	w.meter.phase = ledger.Starting
 	w.setState(trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 	w.attempt = trainer.AttemptRecord{Attempt: w.job.Status.Restarts + 1, StartTime: *w.stamp(), Reason: "Error"}
 	w.startPods()
@@ -228,6 +232,7 @@ func (w *world) start() {
 	}
 	w.setState(trainer.TrainJobRunning, trainer.ReasonPodsReady)
 	w.attempt.ReadyTime = w.stamp()
+	w.meter.phase = ledger.Training
 	w.wait()
 	for range w.random.IntN(3) {
 		w.train()
@@ -267,6 +272,8 @@ func (w *world) resume() {
 
 // crash fails a pod. The TrainJob is Pending while the other pod stops.
 func (w *world) crash() {
+	w.meter.phase = ledger.Stopping
+	w.meter.failures++
 	status := &w.job.Status
 	status.LastFailure = &trainer.Failure{Reason: "Error", Attempt: status.Restarts + 1, PodName: w.pods[0].Name, FailureTime: *w.stamp()}
 	w.setState(trainer.TrainJobPending, trainer.ReasonWaitingForPods)
@@ -341,7 +348,7 @@ func (w *world) live() (eventsRemain bool) {
 
 	w.wait()
 	w.setDown(false)
-	w.now = w.now.Add(1000 * time.Hour)
+	w.pass(1000 * time.Hour)
 	w.flaky.mustRecordWatched(w.upSince, w.now)
 
 	return w.events != nil
@@ -410,7 +417,7 @@ func unmarkedDifferences(t *testing.T, got, complete *history.Record) []string {
 			return got.Incomplete
 		case "pods", "events":
 			return got.Incomplete || hasLaterGap
-		case "gpuHours":
+		case "gpuHours", "gpuSeconds":
 			return got.GPUHoursUncertain
 		}
 		return false
@@ -439,6 +446,7 @@ func TestRandomOutages(t *testing.T) {
 			}
 		}
 
+		seen[fmt.Sprintf("other usage: %t", w.expectUsage(t, seed))]++
 		check(want.ObservedMark()+want.GPUHoursMark() == "", "a server that stayed up has gaps")
 		isRestart := func(s timeline.Span) bool { return s.Phase == timeline.PhaseRestarting }
 		check(slices.ContainsFunc(want.Timeline(w.now).TrainJob.Spans, isRestart) == (want.Restarts > 0), "the timeline disagrees on restarts")
@@ -484,7 +492,7 @@ func TestRandomOutages(t *testing.T) {
 
 	for _, kind := range []string{
 		"Complete, uncertain: true", "Failed, uncertain: true", "Unknown, uncertain: true", "only events: true", "other GPU-hours: true",
-		"Deleted, uncertain: true", "other metric: true", "other size: true",
+		"Deleted, uncertain: true", "other metric: true", "other usage: true", "other size: true",
 	} {
 		if seen[kind] == 0 {
 			t.Errorf("no life ended with %q: %v", kind, seen)

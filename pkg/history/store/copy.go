@@ -1,12 +1,17 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/trainjob/controller/pkg/history/ledger"
 )
 
 // replaceJobSQL inserts a row of jobs, or replaces every column of an older version, which can be a placeholder.
@@ -18,7 +23,7 @@ var wordRegexp = regexp.MustCompile(`\w+`)
 
 // tableColumns lists the columns of each table that holds the history.
 var tableColumns = map[string]string{
-	"jobs":       "id, size, " + jobColumns,
+	"jobs":       "id, size, ledger, ledger_end, " + jobColumns,
 	"parts":      "job, kind, name, version, time, data",
 	"watched":    "since, until",
 	"namespaces": "name, uid, purged_until",
@@ -111,6 +116,10 @@ func (w *rowWriter) copyRecord(ctx context.Context, source querier, id string) e
 		return err
 	}
 
+	if err := w.copyLedger(ctx, source, id, summary.UID); err != nil {
+		return err
+	}
+
 	rows, err := source.QueryContext(ctx, "SELECT kind, name, version, time, data FROM parts WHERE job = $1", id)
 	if err != nil {
 		return wrapReadError(err)
@@ -123,4 +132,23 @@ func (w *rowWriter) copyRecord(ctx context.Context, source querier, id string) e
 	}
 
 	return w.writeObjects(ctx, summary.UID, objects)
+}
+
+// copyLedger adds the figures of the pods and attempts that have left the record with the given ID in source.
+func (w *rowWriter) copyLedger(ctx context.Context, source querier, sourceID string, uid types.UID) error {
+	backup, err := readLedger(ctx, source, "id = $1", sourceID)
+	if err != nil || backup == nil {
+		return err
+	}
+
+	l, err := readLedger(ctx, w.tx, "uid = $1", string(uid))
+	if err != nil {
+		return err
+	}
+
+	l = cmp.Or(l, &ledger.Ledger{})
+	l.Continue(backup)
+	_, err = w.tx.ExecContext(ctx, "UPDATE jobs SET ledger = $2 WHERE uid = $1", string(uid), l.Encode())
+
+	return err
 }

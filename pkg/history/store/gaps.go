@@ -25,8 +25,12 @@ func (s *Store) RecordWatched(ctx context.Context, since, until time.Time) error
 
 // WatchedUntil returns the last time at which a server was watching the cluster, or zero.
 func (s *Store) WatchedUntil(ctx context.Context) (time.Time, error) {
+	return watchedUntil(ctx, s.reader)
+}
+
+func watchedUntil(ctx context.Context, db querier) (time.Time, error) {
 	var until int64
-	err := s.reader.QueryRowContext(ctx, "SELECT COALESCE(MAX(until), 0) FROM watched").Scan(&until)
+	err := db.QueryRowContext(ctx, "SELECT COALESCE(MAX(until), 0) FROM watched").Scan(&until)
 	return timeFromMicros(until), wrapReadError(err)
 }
 

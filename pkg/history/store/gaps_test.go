@@ -74,6 +74,7 @@ func TestMigrationSettlesOldRecords(t *testing.T) {
 		// Return to the previous schema. One version ignored the event, and the next estimated the times.
 		for _, statement := range []string{
 			"DROP TABLE watched", "DROP TABLE unsettled", "DROP TABLE namespaces", "DELETE FROM migrations WHERE version_id >= 3",
+			"ALTER TABLE jobs DROP COLUMN ledger", "ALTER TABLE jobs DROP COLUMN ledger_end",
 			"UPDATE jobs SET state = 'Unknown', message = '', finished = 0, run_seconds = 40, restarts = 2",
 		} {
 			_, err := s.writer.ExecContext(t.Context(), statement)

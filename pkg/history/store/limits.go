@@ -11,12 +11,12 @@ import (
 
 // updateSizeSQL is the statement that recomputes record sizes in bytes, including the estimated
 // overhead of rows and index entries.
-const updateSizeSQL = `UPDATE jobs SET size = length(message) + length(labels) + length(submitter) + length(command) +
+const updateSizeSQL = `UPDATE jobs SET size = length(message) + length(labels) + length(submitter) + length(command) + COALESCE(length(ledger), 0) +
   (SELECT 1000 + SUM(length(data) + 150) FROM parts WHERE job = jobs.id)`
 
 // enforceLimits deletes a TrainJob's oldest objects if a per-kind limit is exceeded, and updates
-// the record size.
-func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
+// the record size. It updates the ledger if needsLedger is true, or if that depends on a deleted object.
+func (w *rowWriter) enforceLimits(ctx context.Context, id int64, needsLedger bool) error {
 	// Allow twice the maximum number of progress points, so that downsampling does not run on every write.
 	large, err := scanStrings(w.tx.QueryContext(ctx, `SELECT kind FROM parts WHERE job = $1 GROUP BY kind
 	  HAVING COUNT(*) > $2 OR SUM(length(data)) > $3 OR (kind = $4 AND COUNT(*) > $5)`,
@@ -31,14 +31,26 @@ func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
 		}
 	}
 
-	if len(large) > 0 {
+	trim := func() error {
 		_, err := w.tx.ExecContext(ctx, `DELETE FROM parts WHERE job = $1 AND (kind, name) IN (SELECT kind, name FROM (
 		  SELECT kind, name, COUNT(*) OVER newer AS objects, SUM(length(data)) OVER newer AS bytes FROM parts WHERE job = $1
 		  WINDOW newer AS (PARTITION BY kind ORDER BY time DESC, name DESC)
 		) AS totals WHERE objects > $2 OR bytes > $3)`, id, history.MaxObjects, history.MaxBytesPerKind)
-		if err != nil {
-			return err
+		return err
+	}
+
+	if slices.Contains(large, strconv.Itoa(int(kindPod))) || slices.Contains(large, strconv.Itoa(int(kindTransition))) {
+		err = account(ctx, w.tx, id, trim)
+	} else {
+		if len(large) > 0 {
+			err = trim()
 		}
+		if err == nil && needsLedger {
+			err = account(ctx, w.tx, id, nil)
+		}
+	}
+	if err != nil {
+		return err
 	}
 
 	_, err = w.tx.ExecContext(ctx, updateSizeSQL+" WHERE id = $1", id)

@@ -68,6 +68,9 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 	}
 
 	record := &history.Record{Summary: summary}
+	if record.Ledger, err = readLedger(ctx, s.reader, "uid = $1", string(summary.UID)); err != nil {
+		return nil, err
+	}
 	if err := readParts(ctx, s.reader, record, "TRUE"); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"bufio"
+	"compress/gzip"
 	"context"
 	"database/sql"
 	"errors"
@@ -79,6 +81,11 @@ func Restore(ctx context.Context, database, tempDir string, backup io.Reader, ad
 
 // openCopy writes a backup to file, verifies that it is complete, and migrates it to the current schema.
 func openCopy(ctx context.Context, file string, backup io.Reader) (*Store, error) {
+	backup, err := decompress(backup)
+	if err != nil {
+		return nil, fmt.Errorf("invalid backup: %w", err)
+	}
+
 	out, err := createPrivateFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("failed to create a temporary copy: %w", err)
@@ -101,6 +108,15 @@ func openCopy(ctx context.Context, file string, backup io.Reader) (*Store, error
 	}
 
 	return source, nil
+}
+
+// decompress returns the database in a backup, which the backup command can have compressed.
+func decompress(backup io.Reader) (io.Reader, error) {
+	buffered := bufio.NewReader(backup)
+	if magic, _ := buffered.Peek(2); string(magic) == "\x1f\x8b" {
+		return gzip.NewReader(buffered)
+	}
+	return buffered, nil
 }
 
 // verifyFile returns an error unless file is a complete and undamaged history database.

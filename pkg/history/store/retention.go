@@ -160,12 +160,9 @@ func (s *Store) purgeRecords(ctx context.Context, limit, kinds, query string, ar
 		in := " IN (" + strings.Join(ids, ", ") + ")"
 		var deletedIDs, prunedIDs []string
 		err := s.inTx(ctx, func(tx *sql.Tx) (err error) {
-			// Note what is removed, for wasPurged and for history.Record.Pruned.
-			_, err = tx.ExecContext(ctx, fmt.Sprintf(`
-			  INSERT INTO namespaces (name, purged_until)
-			    SELECT namespace, MAX(deleted) FROM jobs WHERE id %[1]s GROUP BY namespace ORDER BY namespace `+keepLatestPurgeSQL+`;
-			  INSERT INTO parts (job, kind, name, version, time, data) SELECT job, %[3]d, CAST(kind AS TEXT), 0, 0, '{}'
-			    FROM parts WHERE job %[1]s AND kind IN (%[2]s) GROUP BY job, kind ON CONFLICT DO NOTHING`, in, kinds, kindPruned))
+			// Note what is removed, for wasPurged.
+			_, err = tx.ExecContext(ctx, `INSERT INTO namespaces (name, purged_until)
+			  SELECT namespace, MAX(deleted) FROM jobs WHERE id`+in+` GROUP BY namespace ORDER BY namespace `+keepLatestPurgeSQL)
 			if err != nil {
 				return err
 			}
@@ -175,13 +172,12 @@ func (s *Store) purgeRecords(ctx context.Context, limit, kinds, query string, ar
 				return err
 			}
 
-			_, err = tx.ExecContext(ctx,
-				"DELETE FROM parts WHERE job"+in+" AND (kind IN ("+kinds+") OR NOT EXISTS (SELECT 1 FROM jobs WHERE id = parts.job))")
+			_, err = tx.ExecContext(ctx, "DELETE FROM parts WHERE job"+in+" AND NOT EXISTS (SELECT 1 FROM jobs WHERE id = parts.job)")
 			if err != nil {
 				return err
 			}
 
-			prunedIDs, err = scanStrings(tx.QueryContext(ctx, updateSizeSQL+" WHERE id"+in+" RETURNING id"))
+			prunedIDs, err = prune(ctx, tx, in, kinds)
 			return err
 		})
 		if err != nil {
@@ -194,6 +190,36 @@ func (s *Store) purgeRecords(ctx context.Context, limit, kinds, query string, ar
 	}
 
 	return deleted, pruned, nil
+}
+
+// prune removes some kinds of objects from the records whose IDs match an IN clause, and returns those IDs.
+func prune(ctx context.Context, tx *sql.Tx, in, kinds string) ([]string, error) {
+	rows, err := tx.QueryContext(ctx, "SELECT id FROM jobs WHERE id"+in)
+	if err != nil {
+		return nil, err
+	}
+
+	var ids []int64
+	var next int64
+	if err := forEachRow(rows, []any{&next}, func() { ids = append(ids, next) }); err != nil {
+		return nil, err
+	}
+
+	for _, id := range ids {
+		err := account(ctx, tx, id, func() error {
+			// Note what is removed, for history.Record.Pruned.
+			_, err := tx.ExecContext(ctx, fmt.Sprintf(`
+			  INSERT INTO parts (job, kind, name, version, time, data) SELECT job, %[3]d, CAST(kind AS TEXT), 0, 0, '{}'
+			    FROM parts WHERE job = %[1]d AND kind IN (%[2]s) GROUP BY job, kind ON CONFLICT DO NOTHING;
+			  DELETE FROM parts WHERE job = %[1]d AND kind IN (%[2]s)`, id, kinds, kindPruned))
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	return scanStrings(tx.QueryContext(ctx, updateSizeSQL+" WHERE id"+in+" RETURNING id"))
 }
 
 // lateEventDelay is how long after the observed deletion of a TrainJob its last event can be created,

@@ -169,7 +169,7 @@ func TestPruneExistingTrainJob(t *testing.T) {
 		expectAfterPurge := func(limit int64) {
 			t.Helper()
 			mustPurge(t, s, Retention{NamespaceBytes: limit})
-			if diff := cmp.Diff(want, mustGetRecord(t, s, "a-uid")); diff != "" {
+			if diff := cmp.Diff(want, mustGetRecord(t, s, "a-uid"), ignoreLedger); diff != "" {
 				t.Errorf("unexpected record with a limit of %d bytes (-want +got):\n%s", limit, diff)
 			}
 		}

@@ -79,9 +79,8 @@ func (s *Store) settleMigrated(ctx context.Context) error {
 // settle applies edit, which may be nil, to a stored summary, and then updates the summary from the
 // record's events and transitions.
 func settle(ctx context.Context, tx *sql.Tx, uid string, edit func(*history.Summary)) error {
-	// The update locks the row, so that another replica cannot change it in the meantime.
 	var id int64
-	summary, err := scanSummary(tx.QueryRowContext(ctx, "UPDATE jobs SET size = size WHERE uid = $1 RETURNING "+summaryColumns+", id", uid).Scan, &id)
+	summary, err := scanSummary(tx.QueryRowContext(ctx, "SELECT "+summaryColumns+", id FROM jobs WHERE uid = $1", uid).Scan, &id)
 	if errors.Is(err, history.ErrNotFound) {
 		return nil // purged
 	}
@@ -103,8 +102,11 @@ func settle(ctx context.Context, tx *sql.Tx, uid string, edit func(*history.Summ
 	  deletion_reason = $8, queue_seconds = $9, run_seconds = $10, uncertain = $11, counted_until = $12 WHERE id = $1`,
 		id, sanitize(string(r.State)), sanitize(r.Reason), sanitizeMessage(r.Message), r.Restarts, timeToMicros(r.Finished), timeToMicros(r.Deleted),
 		string(r.DeletionReason), r.QueueSeconds, r.RunSeconds, boolToInt(r.Uncertain), timeToMicros(r.LastUpdateTime))
+	if err != nil {
+		return err
+	}
 
-	return err
+	return account(ctx, tx, id, nil)
 }
 
 // ForEachPod calls visit with each stored pod of the TrainJobs that are not deleted, and the UID of its TrainJob.

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pressly/goose/v3/lock"
+
 	"github.com/trainjob/controller/pkg/history"
 )
 
@@ -46,11 +48,20 @@ func (s *Store) Close() error {
 // Ping checks that the database is reachable.
 func (s *Store) Ping(ctx context.Context) error { return s.reader.PingContext(ctx) }
 
-// inTx runs fn in a write transaction and commits it if fn succeeds.
+// writeLockID identifies PostgreSQL's advisory lock for write transactions. Migrations hold lock.DefaultLockID.
+const writeLockID = lock.DefaultLockID + 1
+
+// inTx runs fn in a write transaction and commits it if fn succeeds. As in SQLite, only one runs at a time, so that
+// replicas, restores and purges cannot deadlock, and each computes a ledger from all that the others have written.
 func (s *Store) inTx(ctx context.Context, fn func(*sql.Tx) error) error {
 	tx, err := s.writer.BeginTx(ctx, nil)
 	if err != nil {
 		return err
+	}
+	if s.dialect == &postgreSQL {
+		if _, err := tx.ExecContext(ctx, "SELECT pg_advisory_xact_lock($1)", writeLockID); err != nil {
+			return errors.Join(err, tx.Rollback())
+		}
 	}
 	if err := fn(tx); err != nil {
 		return errors.Join(err, tx.Rollback())

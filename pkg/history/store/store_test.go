@@ -149,7 +149,7 @@ func TestRecordRoundTrip(t *testing.T) {
 			Summary: c.Summary, TrainJob: c.TrainJob, Snapshot: c.Snapshot, Digest: c.Digest, Transitions: c.Transitions, JobSet: c.JobSet,
 			Jobs: c.Jobs, Pods: []corev1.Pod{c.Pods[1], c.Pods[0]}, Events: c.Events, Logs: c.Logs, ProgressHistory: c.ProgressHistory,
 		}
-		if diff := cmp.Diff(want, mustGetRecord(t, s, c.UID)); diff != "" {
+		if diff := cmp.Diff(want, mustGetRecord(t, s, c.UID), ignoreLedger); diff != "" {
 			t.Errorf("unexpected record (-want +got):\n%s", diff)
 		}
 		latest, err := s.Latest(t.Context(), c.Summary.Namespace, "llama")

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -12,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/ledger"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -30,8 +30,6 @@ func (s *Store) Write(ctx context.Context, changes []history.Change) error {
 		rows = append(rows, encodedChange{Change: &changes[i], objectRows: objectRows})
 	}
 
-	// Lock rows in a consistent order to avoid deadlocks between concurrent writers.
-	slices.SortStableFunc(rows, func(a, b encodedChange) int { return cmp.Compare(a.UID, b.UID) })
 	if err := s.writeRows(ctx, rows, rejected); err != nil {
 		return fmt.Errorf("failed to write %d changes to the database: %w", len(changes), err)
 	}
@@ -192,16 +190,23 @@ func (w *rowWriter) deleteRecord(ctx context.Context, uid types.UID) error {
 func (w *rowWriter) writeObjects(ctx context.Context, uid types.UID, objects []objectRow) error {
 	var id int64
 	var reason history.DeletionReason
-	var uncertain bool
+	var uncertain, needsLedger bool
 	var digest sql.NullString
 	err := w.tx.QueryRowContext(ctx,
-		"SELECT id, deletion_reason, uncertain, (SELECT MIN(name) FROM parts WHERE job = jobs.id AND kind = $2) FROM jobs WHERE uid = $1",
-		string(uid), kindSnapshot).Scan(&id, &reason, &uncertain, &digest)
+		`SELECT id, deletion_reason, uncertain, ledger IS NULL OR finished > 0 OR deleted > 0 OR ledger_end < $3,
+		  (SELECT MIN(name) FROM parts WHERE job = jobs.id AND kind = $2) FROM jobs WHERE uid = $1`,
+		string(uid), kindSnapshot, ledger.Forever).Scan(&id, &reason, &uncertain, &needsLedger, &digest)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil // the TrainJob is unknown or was purged
 	}
 	if err != nil {
 		return err
+	}
+
+	if needsLedger = needsLedger || w.isRestoring; !needsLedger {
+		if needsLedger, err = w.changesLedger(ctx, id, objects); err != nil {
+			return err
+		}
 	}
 
 	for _, p := range objects {
@@ -222,7 +227,7 @@ func (w *rowWriter) writeObjects(ctx context.Context, uid types.UID, objects []o
 		}
 	}
 
-	if err := w.enforceLimits(ctx, id); err != nil {
+	if err := w.enforceLimits(ctx, id, needsLedger); err != nil {
 		return err
 	}
 	if reason == history.DeletionReasonUnknown || uncertain { // The events may reveal more.

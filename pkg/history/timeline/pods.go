@@ -90,10 +90,10 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 	return t
 }
 
-// addPod adds the phases of a pod to a row, and returns for how long the pod is known to have had a
-// node. attempt can be nil.
-func (t *Timeline) addPod(row *Row, pod *corev1.Pod, attempt *trainer.AttemptRecord) time.Duration {
-	times := getPodTimes(pod, t.End.Time)
+// addPod adds the phases of a pod to a row, and returns their times, and until when the pod is known to
+// have existed. attempt can be nil.
+func (t *Timeline) addPod(row *Row, pod *corev1.Pod, attempt *trainer.AttemptRecord) (times podTimes, lastSeen time.Time) {
+	times = getPodTimes(pod, t.End.Time)
 
 	// A pod's status has only the last two starts of a container. The first was before the TrainJob became Running.
 	if slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return s.RestartCount > 1 }) {
@@ -101,8 +101,9 @@ func (t *Timeline) addPod(row *Row, pod *corev1.Pod, attempt *trainer.AttemptRec
 		times.started = trainjob.LatestTime(times.scheduled, minTime(times.started, running))
 	}
 
-	lastSeen := times.end
+	lastSeen = times.end
 	if HasVanished(pod) {
+		t.HasVanishedPods = true
 		lastSeen = annotatedTime(pod, annotationLastSeen)
 		if lastSeen.IsZero() { // Earlier versions did not record their gaps.
 			_, lastSeen = t.TrainJob.runAfter(times.created)
@@ -121,7 +122,7 @@ func (t *Timeline) addPod(row *Row, pod *corev1.Pod, attempt *trainer.AttemptRec
 	row.add(PhaseRunning, times.started, lastSeen)
 	row.add(PhaseUnobserved, lastSeen, times.end)
 
-	return max(lastSeen.Sub(times.scheduled), 0)
+	return times, lastSeen
 }
 
 // runAfter returns the first Running span that ends after the given time. It returns zero times if

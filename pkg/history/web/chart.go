@@ -70,7 +70,7 @@ type tick struct {
 type chartSet struct {
 	Shown     []chart
 	Collapsed []chart
-	// Listed names the results, and the metrics that have no chart, because they have no curve or exceed maxCharts.
+	// Listed names all metrics, for the table of exact values. A chart rounds them.
 	Listed []string
 }
 
@@ -80,10 +80,8 @@ func buildCharts(runs ...plottedRun) chartSet {
 	var set chartSet
 	var all []chart
 	for _, name := range metricNames(runs...) {
+		set.Listed = append(set.Listed, name)
 		hasChart := len(all) < maxCharts && slices.ContainsFunc(runs, func(run plottedRun) bool { return len(run.series[name]) > 1 })
-		if !hasChart || runs[0].last[name].IsResult { // A chart rounds its values.
-			set.Listed = append(set.Listed, name)
-		}
 		if !hasChart {
 			continue
 		}

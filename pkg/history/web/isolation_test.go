@@ -259,7 +259,8 @@ func TestNamespacePermissions(t *testing.T) {
 			s := serve(t, namespaceAuthorizer{allowed: tc.allowed})
 			for namespace := range recorded {
 				visible := slices.Contains(tc.want, namespace)
-				for _, path := range []string{"/", "/api/v1/jobs", "/api/v1/jobs?namespace=" + namespace} {
+				for _, path := range []string{"/", "/api/v1/jobs", "/api/v1/jobs?namespace=" + namespace,
+					"/usage?by=runtime&since=2000-01-01", "/api/v1/usage?by=runtime&since=2000-01-01&namespace=" + namespace} {
 					// The runtime is also a filter option on the page.
 					if got := strings.Contains(s.get(t, path, http.StatusOK), namespace+"-runtime"); got != visible {
 						t.Errorf("%s: got visible = %t for %s, want %t", path, got, namespace, visible)

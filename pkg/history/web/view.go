@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/pkg/history/ledger"
 	"github.com/trainjob/controller/pkg/history/timeline"
+	"github.com/trainjob/controller/pkg/history/usage"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -23,7 +25,7 @@ var templateFiles embed.FS
 var templates = func() map[string]*template.Template {
 	layout := template.Must(template.New("layout.html").Funcs(templateFuncs).ParseFS(templateFiles, "templates/layout.html", "templates/charts.html"))
 	all := map[string]*template.Template{}
-	for _, name := range []string{"list.html", "job.html", "diff.html", "error.html"} {
+	for _, name := range []string{"list.html", "job.html", "diff.html", "usage.html", "error.html"} {
 		all[name] = template.Must(template.Must(layout.Clone()).ParseFS(templateFiles, "templates/"+name))
 	}
 	return all
@@ -43,6 +45,10 @@ var templateFuncs = template.FuncMap{
 		return "Not deleted"
 	},
 	"markExplanation": func() string { return history.MarkExplanation },
+	"gpuPhases": func(s ledger.Seconds, mark string) any {
+		return map[string]any{"Phases": splitByPhase(s), "Mark": mark}
+	},
+	"hours":           usage.FormatHours,
 	"join":            strings.Join,
 	"timestamp":       formatTimestamp,
 	"duration":        timeline.FormatDuration,

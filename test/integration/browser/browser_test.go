@@ -27,21 +27,25 @@ var checksScript string
 
 // pages maps a screenshot name to the path of the page.
 var pages = map[string]string{
-	"list":          "/",
-	"job":           "/jobs/llama-tune-2-uid",
-	"recovered":     "/jobs/llama-tune-1-uid",
-	"diff":          "/diff?job=llama-tune-1-uid&job=llama-tune-2-uid",
-	"diverged":      "/jobs/conformer-uid",
-	"diff-diverged": "/diff?job=conformer-uid&job=whisper-small-uid",
-	"unknown":       "/jobs/detr-ablation-uid",
-	"diff-unknown":  "/diff?job=detr-ablation-uid&job=conformer-uid",
-	"invalid":       "/?labelSelector=owner:ana",
-	"nowhere":       "/nowhere",
-	"deleted":       "/jobs/whisper-small-uid",
-	"stalled":       "/jobs/vit-large-uid",
-	"unscheduled":   "/jobs/stable-diffusion-xl-dreambooth-full-resolution-uid",
-	"empty":         "/?text=nothing",
-	"error":         "/jobs/missing",
+	"list":            "/",
+	"job":             "/jobs/llama-tune-2-uid",
+	"recovered":       "/jobs/llama-tune-1-uid",
+	"diff":            "/diff?job=llama-tune-1-uid&job=llama-tune-2-uid",
+	"diverged":        "/jobs/conformer-uid",
+	"diff-diverged":   "/diff?job=conformer-uid&job=whisper-small-uid",
+	"unknown":         "/jobs/detr-ablation-uid",
+	"diff-unknown":    "/diff?job=detr-ablation-uid&job=conformer-uid",
+	"invalid":         "/?labelSelector=owner:ana",
+	"nowhere":         "/nowhere",
+	"deleted":         "/jobs/whisper-small-uid",
+	"stalled":         "/jobs/vit-large-uid",
+	"unscheduled":     "/jobs/stable-diffusion-xl-dreambooth-full-resolution-uid",
+	"empty":           "/?text=nothing",
+	"usage":           "/usage?since=7d",
+	"usage-nodes":     "/usage?by=node",
+	"usage-trainjobs": "/usage?by=trainjob",
+	"usage-invalid":   "/usage?since=soon",
+	"error":           "/jobs/missing",
 }
 
 // emulate sets the color scheme and the viewport width in pixels.
@@ -96,7 +100,7 @@ func TestPages(t *testing.T) {
 			runActions(t, ctx, chromedp.Navigate(baseURL+path))
 			checkPage(t, ctx, name)
 
-			status := map[string]string{"error": "404", "nowhere": "404", "invalid": "400"}[name]
+			status := map[string]string{"error": "404", "nowhere": "404", "invalid": "400", "usage-invalid": "400"}[name]
 			for _, message := range browserErrors() {
 				if status == "" || !strings.Contains(message, status) {
 					t.Errorf("unexpected browser error: %s", message)

@@ -94,7 +94,8 @@ func TestLimitsPolicy(t *testing.T) {
 		_, _ = env.TryKubectl(context.Background(), "delete", "validatingadmissionpolicies,validatingadmissionpolicybindings", "trainjob-limits")
 	})
 	harness.Eventually(t, harness.Timeout, func() string {
-		job := builders.TrainJob(p.Namespace, "probe", builders.Deadline(1<<30), builders.Runtime(trainer.TrainingRuntimeKind, "limited"))
+		job := builders.TrainJob("probe", builders.UID(""), builders.Deadline(1<<30), builders.Runtime(trainer.TrainingRuntimeKind, "limited"))
+		job.Namespace, job.ResourceVersion = p.Namespace, ""
 		_, err := env.Trainer.TrainerV1alpha1().TrainJobs(p.Namespace).Create(t.Context(), job, metav1.CreateOptions{DryRun: []string{"All"}})
 		if !strings.Contains(fmt.Sprint(err), "14 days") {
 			return fmt.Sprintf("got error %v, want the policy's", err)

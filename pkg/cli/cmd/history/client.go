@@ -28,7 +28,7 @@ type historyClient struct {
 	namespace string
 }
 
-func (o *historyOptions) newClient() (*historyClient, error) {
+func (o *serverOptions) newClient() (*historyClient, error) {
 	if o.url == "" {
 		return nil, fmt.Errorf("history server URL is not set: use --history-url or %s", historyEnv)
 	}
@@ -72,7 +72,7 @@ func (o *historyOptions) newClient() (*historyClient, error) {
 
 // transportConfig returns the user's credentials from the kubeconfig. It omits settings that are
 // specific to the API server, such as insecure-skip-tls-verify.
-func (o *historyOptions) transportConfig() (*transport.Config, error) {
+func (o *serverOptions) transportConfig() (*transport.Config, error) {
 	restConfig, err := o.Config.ToRESTConfig()
 	if err != nil {
 		return nil, err

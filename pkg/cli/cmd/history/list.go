@@ -131,16 +131,7 @@ func (o *historyOptions) showsMetrics() bool { return o.selector.IsSet() || o.or
 
 // readPages returns up to limit of the TrainJobs that match the flags, most recent first.
 func (o *historyOptions) readPages(ctx context.Context, c *historyClient, limit int) (*jobList, error) {
-	query := url.Values{
-		"state":         {o.state},
-		"runtime":       {o.runtime},
-		"labelSelector": {o.selector.String()},
-		"queue":         {o.queue},
-	}
-	if !o.all {
-		query.Set("namespace", c.namespace)
-	}
-
+	query := o.filters(c)
 	list := &jobList{Jobs: []listedJob{}}
 	for {
 		query.Set("limit", fmt.Sprint(limit-len(list.Jobs))) // The server can return fewer.
@@ -197,7 +188,7 @@ func (o *historyOptions) readMetrics(ctx context.Context, c *historyClient, jobs
 func (o *historyOptions) newRun(job *listedJob, now time.Time) describe.Run[listedJob] {
 	var deleted string
 	if job.DeletionReason != "" {
-		deleted = fmt.Sprintf("%s ago (%s)", output.FormatAge(metav1.NewTime(job.Deleted), now), job.DeletionReason)
+		deleted = fmt.Sprintf("%s%s ago (%s)", job.DeletionPrefix(), output.FormatAge(metav1.NewTime(job.Deleted), now), job.DeletionReason)
 	}
 
 	row := describe.Row{

@@ -120,14 +120,30 @@ function patch(node, newNode) {
   children.slice(newChildren.length).forEach((child) => child.remove());
 }
 
+// A new row moves the others, which patch then replaces. Returns a function that gives the focus back to the same
+// control of the same TrainJob, and keeps it in view if it was.
+function rememberFocus() {
+  const focused = document.activeElement;
+  const row = focused.closest("tr[id]");
+  if (!row) return () => {};
+  const box = focused.getBoundingClientRect();
+  const wasInView = box.bottom > 0 && box.top < innerHeight;
+  return () => {
+    const control = document.getElementById(row.id)?.querySelector(focused.tagName);
+    if (!focused.isConnected) control?.focus({ preventScroll: !wasInView });
+  };
+}
+
 // Fetches the page again and updates the elements that have the data-live attribute.
 async function refresh() {
   const response = await fetch(location.href, { signal: AbortSignal.timeout(30000) });
   if (!response.ok) throw new Error(response.statusText);
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   localizeTimes(page);
+  const restoreFocus = rememberFocus();
   for (const element of document.querySelectorAll("[data-live]")) patch(element, page.getElementById(element.id));
   showSelection();
+  restoreFocus();
 }
 
 async function refreshPeriodically(control) {
@@ -149,5 +165,5 @@ document.addEventListener("keydown", (event) => {
   }
 });
 localizeTimes(document);
-if (document.querySelector(".filters")) setUpList(document.querySelector(".filters"), document.querySelector("#compare"));
+if (document.querySelector("#compare")) setUpList(document.querySelector(".filters"), document.querySelector("#compare"));
 document.querySelectorAll("#refresh").forEach(refreshPeriodically);

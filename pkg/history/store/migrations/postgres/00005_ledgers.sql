@@ -1,0 +1,4 @@
+-- +goose Up
+-- The server computes the ledgers of the existing records after it has started. Until then, they can belong to any period.
+ALTER TABLE jobs ADD COLUMN ledger BYTEA;
+ALTER TABLE jobs ADD COLUMN ledger_end BIGINT NOT NULL DEFAULT 8589934592; -- Unix seconds
