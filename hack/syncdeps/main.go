@@ -21,7 +21,6 @@ var (
 		"hack/chart",
 		"hack/cluster/coredns",
 		"hack/cluster/kubernetes",
-		"hack/cluster/kwok",
 		"hack/tools",
 	}
 	// importingModules import the root module, so tidying raises their versions to its own.

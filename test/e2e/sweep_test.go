@@ -255,7 +255,7 @@ while [ -n "$2" ] && [ ! -e continue ]; do sleep 0.1; done; exit ${2:-0}`
 	})
 
 	t.Run("ElasticCrash", func(t *testing.T) {
-		p, _ := newSweep(t)
+		p, claim := newSweep(t)
 		_, spec := testbed.ExampleWithRuntime("torch", "torch-elastic")
 		p.mountShared(&spec)
 		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimitPerIndex = new(int32(0))
@@ -267,9 +267,10 @@ while [ -n "$2" ] && [ ! -e continue ]; do sleep 0.1; done; exit ${2:-0}`
 		env.NewNamedRuntime(t, p.namespace, "elastic", spec)
 
 		p.job = "elastic"
-		p.run("--runtime=elastic", "--workdir=results:elastic", "--", "sh", "-c",
-			`[ "$JOB_COMPLETION_INDEX" = 0 ] || { until grep -qs endTime trainjob-logs/*/run-*.json; do sleep 0.1; done; exit 3; }; sh train.sh 0.1`).
-			ExpectExit(1)
+		elastic := p.run("--runtime=elastic", "--workdir=results:elastic", "--", "sh", "train.sh", "0.1", "3")
+		elastic.WaitFor("The run has saved")
+		plugin.WriteFile(t, claim, "elastic/continue", "")
+		elastic.ExpectExit(1)
 		rank(p, "-o=name").ExpectExit(0, "First is other")
 		t.Log(rank(p).ExpectExit(0, "Failed").Transcript())
 	})

@@ -46,6 +46,7 @@ var targets = []target{
 var noInlinePackages = map[string][]string{
 	"kubernetes": {"k8s.io/kubernetes/..."},
 	"jobset":     {"k8s.io/...", "sigs.k8s.io/..."},
+	"kwok":       {"k8s.io/...", "sigs.k8s.io/..."},
 	"kueue":      {"k8s.io/...", "sigs.k8s.io/...", "github.com/kubeflow/...", "github.com/ray-project/..."},
 }
 
