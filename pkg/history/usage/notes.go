@@ -35,7 +35,7 @@ func (s *sum) explain(r *Report, coverage history.Coverage) {
 	all := func(*Row) bool { return true }
 
 	if s.unobserved > 0 && (r.Total.GPUHoursUncertain || r.Total.FailedAttemptsUncertain) {
-		note("The record has a gap or lacks pods, so figures can be too low, for %s.", countTrainJobs(s.unobserved))
+		note("The figures of %s can be too low, because of a gap in the record or missing pods.", countTrainJobs(s.unobserved))
 	}
 	if s.unlimited > 0 {
 		note("Failed attempts can be missing for %s that restarted without a backoffLimit.", countTrainJobs(s.unlimited))

@@ -41,7 +41,7 @@ var pages = map[string]string{
 	"stalled":         "/jobs/vit-large-uid",
 	"unscheduled":     "/jobs/stable-diffusion-xl-dreambooth-full-resolution-uid",
 	"empty":           "/?text=nothing",
-	"usage":           "/usage?since=7d",
+	"usage-day":       "/usage?since=7d",
 	"usage-nodes":     "/usage?by=node",
 	"usage-trainjobs": "/usage?by=trainjob",
 	"usage-invalid":   "/usage?since=soon",
@@ -314,7 +314,7 @@ func TestKeyboardNavigation(t *testing.T) {
 		}
 		order = append(order, name)
 	}
-	if want := []string{"Skip to content", "TrainJob history", "Auto-refresh", "10 All", "1 Pending"}; !slices.Equal(order, want) {
+	if want := []string{"Skip to content", "TrainJob history", "GPU usage", "Auto-refresh", "10 All"}; !slices.Equal(order, want) {
 		t.Errorf("got tab order %q, want %q", order, want)
 	}
 	// Search, select two TrainJobs and compare them using only the keyboard.
@@ -359,7 +359,7 @@ func TestGapPages(t *testing.T) {
 	// The warning appears on a page that is already open.
 	runActions(t, ctx, chromedp.WaitVisible(chromedp.CSS("#stale p")), chromedp.WaitVisible(chromedp.CSS("#gaps")))
 	expectTexts(t, ctx, ".overall rect:last-of-type", "Unobserved for 5m")
-	expectTexts(t, ctx, "#metrics p.muted", history.MarkExplanation)
+	expectTexts(t, ctx, "#metrics p.muted:last-child", history.MarkExplanation)
 	checkPage(t, ctx, "stale-job")
 
 	runActions(t, ctx, chromedp.Navigate(baseURL))

@@ -9,6 +9,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/trainjob/controller/pkg/history"
+	"github.com/trainjob/controller/test/util/builders"
+	"github.com/trainjob/controller/test/util/life"
 )
 
 func TestUsagePage(t *testing.T) {
@@ -33,9 +35,21 @@ func TestUsagePage(t *testing.T) {
 	hours := evaluate[string](t, ctx, `document.querySelector("#days .legend").innerText`)
 
 	press("#usage a", "", "/jobs/llama-tune-2-uid")
-	if got := evaluate[string](t, ctx, `document.querySelector("#gpu-hours").innerText`); !strings.HasSuffix(got, hours) {
+	if got := evaluate[string](t, ctx, `document.querySelector("#gpu-hours").innerText`); !strings.HasSuffix(got, strings.ReplaceAll(hours, "~", "")) {
 		t.Errorf("the TrainJob's page has %q, and the usage page %q", got, hours)
 	}
+}
+
+func TestUsageOfAMonth(t *testing.T) {
+	baseURL, db := startServer(t)
+	if err := db.Write(t.Context(), life.Month(builders.Epoch)); err != nil {
+		t.Fatal(err)
+	}
+
+	ctx := newTab(t)
+	runActions(t, ctx, chromedp.Navigate(baseURL+"/usage?since=2026-02-01&until=2026-03-01"))
+	expectTexts(t, ctx, "#usage tbody th", "nlp", "vision", "speech", "TOTAL")
+	checkPage(t, ctx, "usage")
 }
 
 func TestRefreshKeepsTheFocus(t *testing.T) {

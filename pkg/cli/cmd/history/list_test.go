@@ -42,6 +42,11 @@ func newRecord(index int, sweep string, losses ...string) history.Change {
 
 func startServer(t *testing.T, changes []history.Change) *httptest.Server {
 	t.Helper()
+	return startServerWithClock(t, changes, clock.RealClock{})
+}
+
+func startServerWithClock(t *testing.T, changes []history.Change, now clock.PassiveClock) *httptest.Server {
+	t.Helper()
 	database, err := store.Open(t.Context(), filepath.Join(t.TempDir(), "history.db"))
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +56,7 @@ func startServer(t *testing.T, changes []history.Change) *httptest.Server {
 		t.Fatal(err)
 	}
 
-	handler, err := (&web.Server{Store: database, Authorizer: auth.Loopback{}, Clock: clock.RealClock{}}).Handler()
+	handler, err := (&web.Server{Store: database, Authorizer: auth.Loopback{}, Clock: now}).Handler()
 	if err != nil {
 		t.Fatal(err)
 	}
