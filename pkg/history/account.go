@@ -41,7 +41,7 @@ func (r *Record) Account() *ledger.Ledger {
 		Uncertain: r.Uncertain || r.lacksPods(t, &stored),
 		// Such a record was trimmed before it had a ledger.
 		FrozenUncertain:   r.Ledger == nil && (len(r.Pods) == MaxObjects || slices.Contains(r.Pruned, "pods")),
-		FailuresUncertain: r.Uncertain || (!trainjob.HasBackoffLimit(status) && r.hasRestarted()),
+		FailuresUncertain: r.Uncertain || (!trainjob.HasBackoffLimit(status) && r.hasRestarted(t)),
 	}
 
 	for _, span := range t.Holdings {
@@ -85,9 +85,12 @@ func (r *Record) lacksPods(t *timeline.Timeline, stored *ledger.Ledger) bool {
 	return t.HasVanishedPods || slices.ContainsFunc(t.TrainJob.Spans, isUnobserved) || slices.ContainsFunc(t.Attempts, hasNoPods)
 }
 
-// hasRestarted reports whether the TrainJob, or a container of one of its pods, has restarted.
-func (r *Record) hasRestarted() bool {
-	return r.Restarts > 0 || slices.ContainsFunc(r.Pods, func(pod corev1.Pod) bool {
+// hasRestarted reports whether the TrainJob, one of its pods or a container has restarted.
+func (r *Record) hasRestarted(t *timeline.Timeline) bool {
+	// A pod and its replacements share a row.
+	hasReplacedPod := r.TrainJob.Status.LastFailure != nil && len(t.Attempts) == 1 && len(t.Attempts[0].Rows) < len(r.Pods)
+
+	return r.Restarts > 0 || hasReplacedPod || slices.ContainsFunc(r.Pods, func(pod corev1.Pod) bool {
 		return slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return s.RestartCount > 0 })
 	})
 }

@@ -42,6 +42,7 @@ spec:
                   - sh
                   - -c
                   - |
+                    command -v nvidia-smi || { echo "nvidia-smi not found: check the image and the GPU request"; exit 30; }
                     version=$(nvidia-smi --id=0 --query-gpu=driver_version --format=csv,noheader) || {
                       echo "$version"
                       echo '{"apiVersion": "preflight.trainer.kubeflow.org/v1alpha1", "kind": "PreflightReport", "outcome": "Reschedule",

@@ -43,6 +43,17 @@ func TestListIgnored(t *testing.T) {
 	}
 }
 
+func TestIncludeBelowDirectoryWithBrackets(t *testing.T) {
+	dir := newProject(t, `echo data/ > .gitignore; files 'data/a[1]/x.bin' data/other.bin`)
+	found, _ := mustScan(t, dir).FindIgnored("data/a[1]/x.bin")
+	if err := os.WriteFile(filepath.Join(dir, IgnoreFile), []byte(found.Line), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := mustScan(t, dir).List(); !slices.Equal(got, []string{found.Name}) {
+		t.Errorf("with the line %q, got the files %q", found.Line, got)
+	}
+}
+
 func TestLargeIgnoredDirectoryIsSampled(t *testing.T) {
 	dir := newProject(t, `echo images > .gitignore; mkdir images; cd images; seq 1500 | xargs touch`)
 	if ignored := mustScan(t, dir).ListIgnored(); len(ignored) != 1 || !strings.HasPrefix(ignored[0].Size(), "over ") {

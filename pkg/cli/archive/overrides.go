@@ -109,7 +109,7 @@ func (o *overrides) addLine(ctx context.Context, root, line string) error {
 	}
 
 	if negated, found := strings.CutPrefix(trimmed, "!"); found {
-		insertWithParents(o.parents, o.fold(path.Dir(strings.Trim(negated, "/"))))
+		insertWithParents(o.parents, o.fold(escapeRegexp.ReplaceAllString(path.Dir(strings.Trim(negated, "/")), "$1")))
 	}
 
 	return nil
@@ -131,7 +131,7 @@ func matchesAnyFile(ctx context.Context, root, pattern string, s spelling) (foun
 }
 
 // escapeRegexp matches a character that a pattern makes literal.
-var escapeRegexp = regexp.MustCompile(`\\.`)
+var escapeRegexp = regexp.MustCompile(`\\(.)`)
 
 // wildcardPart returns the end of a path that a matching pattern does not spell out, or "" if the
 // pattern has the path's base name.

@@ -127,11 +127,13 @@ func (o *Order) Validate(names []string) error {
 var (
 	higherIsBetterRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(acc|accuracy|au(ro)?c|bleu|dice|f1|m?iou|map|precision|psnr|recall|rewards?|` +
 		`rouge(l|lsum)?|ssim|top[15])([^a-z]|$)`)
+	wordStartRegexp     = regexp.MustCompile(`([a-z]{3})([A-Z])`) // as in valAcc, but not in mAP
 	lowerIsBetterRegexp = regexp.MustCompile(`(?i)loss|err`)
 )
 
 // isHigherBetter reports whether the name of a metric suggests that a user wants its highest value.
 func isHigherBetter(metric string) bool {
+	metric = wordStartRegexp.ReplaceAllString(metric, "${1}_$2")
 	return higherIsBetterRegexp.MatchString(metric) && !lowerIsBetterRegexp.MatchString(metric)
 }
 
@@ -226,7 +228,10 @@ func metricNames[T any](runs []Run[T], first string) []string {
 		counts[first] = math.MaxInt
 	}
 
-	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b)) })
+	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
+		// A summary precedes the nested numbers of each class.
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), strings.Count(a, ".")-strings.Count(b, "."), cmp.Compare(a, b))
+	})
 }
 
 // PrintRuns prints a table with a column for each metric. It prints to notes what the table lacks.

@@ -29,6 +29,9 @@ func Rank[T any](warnings io.Writer, runs []Run[T], order Order, format string) 
 	if err := Sort(runs, order); err != nil {
 		// After a typo in the metric, all runs lack it. Only those with a known cause add to the error.
 		for _, run := range runs {
+			if run.Unrankable != "" && len(metricNames(runs, "")) == 0 {
+				return errors.New(missing) // Advice on how to report a metric would mislead.
+			}
 			if run.Unrankable != "" || run.explainMissing(order.Metric) != "" {
 				return errors.Join(err, errors.New(missing))
 			}

@@ -120,7 +120,8 @@ func (v variants) admit(ctx context.Context, c *cluster.Client) (pod, admitted *
 		return pod, admitted, nil
 	}
 
-	return nil, nil, fmt.Errorf("%w%s. An administrator can exempt the pods with the label %s from the policy", denial, injected, helperLabel)
+	return nil, nil, fmt.Errorf("%w%s. If your runs use --runtime, pass it here too. "+
+		"Otherwise, an administrator can exempt the pods with the label %s from the policy", denial, injected, helperLabel)
 }
 
 // isDeniedByPolicy reports whether another variant may be admitted. Each policy engine has its own code for a denial.

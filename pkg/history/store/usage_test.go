@@ -18,6 +18,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/ledger"
+	"github.com/trainjob/controller/pkg/history/timeline"
 	"github.com/trainjob/controller/pkg/history/usage"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/life"
@@ -111,6 +112,31 @@ func TestUsageOfEachKindOfTrainJob(t *testing.T) {
 		"TOTAL 4 38.0 63% 26% 0% 11% 0% 1")
 	expectTable(t, report(t, s, usage.ByTrainJob, func(q *usage.Query) { q.Limit, q.Until = 1, builders.Epoch.Add(2*time.Hour) }),
 		"a/evicted 1 8.0 50% 0% 0% 50% 0% 0", "<others> 3 6.0 67% 33% 0% 0% 0% 1", "TOTAL 4 14.0 57% 14% 0% 29% 0% 1")
+}
+
+// The time of the last failure is not always when training has ended.
+func TestUsageAroundAFailure(t *testing.T) {
+	s := watchedStore(t, filepath.Join(t.TempDir(), "history.db"))
+	train := func(name string) *life.Life {
+		return life.New("a", name, 1, 1, builders.Epoch).Start(0).Wait(time.Hour)
+	}
+
+	stalled := train("stalled").Crash("n1", string(trainer.StallPodsNotReady)).SetState(timeline.StateStalled, "").Wait(2 * time.Hour)
+	stalled.Job.Status.LastFailure.Category = trainer.CategoryStall
+	stalled.SetState(trainer.TrainJobPending, "").Stop(time.Hour).Finish(trainer.TrainJobFailed)
+
+	deleted := train("deleted").Crash("n1", "Error").SetState(trainer.TrainJobPending, "").Stop(time.Hour).Change()
+	deleted.Summary.MarkDeleted(builders.Epoch.Add(90*time.Minute), history.DeletionReasonRequested)
+
+	replaced := train("replaced").Crash("n1", "Error").Stop(0).Start(time.Hour).Wait(time.Hour).Stop(0).Finish(trainer.TrainJobFailed)
+	replaced.Job.Status.Lifecycle = nil
+
+	mustWrite(t, s, stalled.Change(), deleted, replaced.Change())
+	expectTable(t, report(t, s, usage.ByTrainJob),
+		"a/stalled 1 4.0 25% 0% 50% 25% 100% 1",
+		"a/replaced 1 3.0 67% 33% 0% 0% 100% ~1",
+		"a/deleted 1 2.0 50% 0% 0% 50% 0% 1",
+		"TOTAL 3 9.0 44% 11% 22% 22% 78% ~3")
 }
 
 func TestUsageByNodeAndLabel(t *testing.T) {
@@ -217,6 +243,10 @@ func TestUsageMarks(t *testing.T) {
 		must(t, s.RecordWatched(t.Context(), builders.Epoch, builders.Time(60)))
 		must(t, s.RecordWatched(t.Context(), builders.Time(120), nextMonth))
 		expect(t, report(t, s, usage.ByNamespace), "not watching for 1m", "early", "TOTAL")
+
+		must(t, s.RecordWatched(t.Context(), nextMonth.Add(time.Hour), nextMonth.Add(2*time.Hour)))
+		r := report(t, s, usage.ByNamespace, func(q *usage.Query) { q.Until = nextMonth.Add(2 * time.Hour) })
+		expect(t, r, "not watching for 1h 1m", "early", "late", "TOTAL")
 	})
 
 	t.Run("a period before the first record", func(t *testing.T) {

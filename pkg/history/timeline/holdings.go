@@ -13,7 +13,7 @@ func (t *Timeline) addHoldings(pod *corev1.Pod, times podTimes, lastSeen, attemp
 	start := times.scheduled
 	end := lastSeen
 	stop := end
-	if attemptStop.After(times.created) {
+	if attemptStop.After(times.created) && !t.TrainJob.resumesBetween(attemptStop, end) {
 		stop = minTime(stop, attemptStop)
 	}
 

@@ -10,6 +10,10 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
+// maxTracedGap is the longest gap from which each TrainJob leaves a marked record, so that a restart of the server need not mark
+// all rows. By default, a watch can resume for five minutes, and events remain for an hour.
+const maxTracedGap = 5 * time.Minute
+
 // explain marks the figures for which TrainJobs can be missing, and adds a note for each cause of a mark.
 func (s *sum) explain(r *Report, coverage history.Coverage) {
 	r.Notes = []string{"Training includes the steps that a restart repeats, because the history server cannot know them."}
@@ -61,8 +65,14 @@ func (s *sum) explain(r *Report, coverage history.Coverage) {
 	}
 
 	var unwatched int64
+	canHideTrainJobs := false
 	for _, gap := range s.gaps {
-		unwatched += max(min(gap.End.Unix(), s.until)-max(gap.Start.Unix(), s.since, coverage.Start.Unix()), 0)
+		seconds := max(min(gap.End.Unix(), s.until)-max(gap.Start.Unix(), s.since, coverage.Start.Unix()), 0)
+		unwatched += seconds
+		canHideTrainJobs = canHideTrainJobs || (seconds > 0 && gap.End.Sub(gap.Start) > maxTracedGap)
+	}
+	if canHideTrainJobs {
+		markRows(all)
 	}
 	if unwatched > 0 {
 		r.Total.mark()

@@ -116,7 +116,7 @@ func (s *sum) add(key string, l *ledger.Ledger) error {
 		isElsewhere := s.Node != "" && f.Node != s.Node
 		return isElsewhere || f.Time < s.since || f.Time >= s.until
 	})
-	if s.Node != "" && len(failures) == 0 {
+	if isUnrelated := s.Node != "" && len(failures) == 0; isUnrelated || s.Since.After(s.Now) {
 		return nil
 	}
 

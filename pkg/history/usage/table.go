@@ -39,7 +39,7 @@ func (r *Report) Table() (table [][]string) {
 	return table
 }
 
-// forEachRow visits the rows in the order of the table. No label or name can have the keys of the last two.
+// forEachRow visits the rows in the order of the table.
 func (r *Report) forEachRow(visit func(key string, row *Row)) {
 	for i := range r.Rows {
 		visit(r.Rows[i].Key, &r.Rows[i])

@@ -28,7 +28,8 @@ func TestPluginSuspendBesideFlux(t *testing.T) {
 	flux := metav1.PatchOptions{FieldManager: "kustomize-controller", Force: new(true)}
 	apply := func() *trainer.TrainJob {
 		job, err := jobs.Patch(t.Context(), "a", types.ApplyPatchType, fmt.Appendf(nil,
-			`{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, spec: {runtimeRef: {kind: TrainingRuntime, name: %s}}}`, runtime.Name), flux)
+			`{apiVersion: trainer.kubeflow.org/v1alpha1, kind: TrainJob, metadata: {name: a}, spec: {runtimeRef: {kind: TrainingRuntime, name: %s}}}`,
+			runtime.Name), flux)
 		harness.Must(t, err)
 
 		return job

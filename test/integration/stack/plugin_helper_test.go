@@ -57,7 +57,7 @@ func TestHelperPodUnderPolicies(t *testing.T) {
 		},
 		"own": {
 			expression: "has(object.metadata.annotations) && '" + credential + "' in object.metadata.annotations",
-			wantError:  "needs own. An administrator can exempt the pods with the label trainer.kubeflow.org/helper",
+			wantError:  "an administrator can exempt the pods with the label trainer.kubeflow.org/helper",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

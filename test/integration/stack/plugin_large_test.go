@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/e2e/testbed"
 	"github.com/trainjob/controller/test/util/harness"
 	"github.com/trainjob/controller/test/util/plugin"
@@ -17,6 +18,10 @@ func TestPluginRunLargeCode(t *testing.T) {
 	harness.Must(t, testbed.CreateHostClaim(t.Context(), &env, p.Namespace, "results", t.TempDir()))
 
 	small := p.run(t, "--workdir=results --name=small --detach train.py").ExpectExit(0, "Uploaded 1 file")
+	// A running pod would take the upload instead of a helper pod.
+	env.WaitForState(t, p.Namespace, "small", trainer.TrainJobRunning, "", harness.Timeout)
+	p.Start(t, "suspend", "small").ExpectExit(0)
+	env.WaitForPods(t, p.Namespace, "small", 0)
 	objects := p.objects(t)
 
 	noise := make([]byte, 2<<20)

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -50,7 +51,8 @@ func TestWaitForPodsAfterDeadline(t *testing.T) {
 	wait := func(timeout string) (string, error) {
 		return env.NewShell(t).Try(t, strings.NewReplacer("kubectl", "kubectl -n "+namespace, "NAME", "a", "10m", timeout).Replace(command))
 	}
-	if out, err := wait("1s"); err == nil || !strings.Contains(out, "timed out") {
+	// On a busy machine, the timeout interrupts kubectl's first request.
+	if out, err := wait("1s"); err == nil || !regexp.MustCompile("timed out|deadline exceeded").MatchString(out) {
 		t.Errorf("got error %v while a pod remains, want a timeout:\n%s", err, out)
 	}
 

@@ -40,7 +40,8 @@ func New(namespace, name string, nodes, gpusPerNode int32, created time.Time) *L
 	return l
 }
 
-func (l *Life) setState(state trainer.TrainJobState, reason string) *Life {
+// SetState records a transition.
+func (l *Life) SetState(state trainer.TrainJobState, reason string) *Life {
 	l.Job.Status.Conditions = nil
 	builders.State(state, reason, l.now.Time)(l.Job)
 	l.transitions = append(l.transitions, timeline.CurrentTransition(l.Job))
@@ -56,12 +57,12 @@ func (l *Life) Wait(d time.Duration) *Life {
 
 // Start schedules the pods of an attempt, which are ready after d.
 func (l *Life) Start(d time.Duration) *Life {
-	l.setState(trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+	l.SetState(trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 	attempt := strconv.Itoa(int(l.Job.Status.Restarts) + 1)
 	running := &corev1.ContainerStateRunning{StartedAt: metav1.NewTime(l.now.Add(d))}
 	for index := range int(*l.Job.Status.Resources.NumNodes) {
 		l.pods = append(l.pods, corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s-%s-%d", l.Job.Name, attempt, index), CreationTimestamp: l.now, Labels: map[string]string{
+			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(l.Job.Name, "-", index, "-", l.now.Unix()), CreationTimestamp: l.now, Labels: map[string]string{
 				jobset.ReplicatedJobNameKey: "node", batchv1.JobCompletionIndexAnnotation: strconv.Itoa(index), trainer.LabelAttempt: attempt,
 			}},
 			Status: corev1.PodStatus{
@@ -72,12 +73,14 @@ func (l *Life) Start(d time.Duration) *Life {
 		})
 	}
 
-	return l.Wait(d).setState(trainer.TrainJobRunning, trainer.ReasonPodsReady)
+	return l.Wait(d).SetState(trainer.TrainJobRunning, trainer.ReasonPodsReady)
 }
 
 // Crash reports the root cause of the attempt's end.
 func (l *Life) Crash(node, reason string) *Life {
-	l.Job.Status.LastFailure = &trainer.Failure{Reason: reason, NodeName: node, Attempt: l.Job.Status.Restarts + 1, FailureTime: l.now}
+	status := &l.Job.Status
+	status.LastFailure = &trainer.Failure{Reason: reason, Index: new(int32(0)), NodeName: node, Attempt: status.Restarts + 1, FailureTime: l.now}
+
 	return l
 }
 
@@ -106,17 +109,17 @@ func (l *Life) Stop(d time.Duration) *Life {
 // Restart ends the attempt.
 func (l *Life) Restart() *Life {
 	l.Job.Status.Restarts++
-	return l.setState(trainer.TrainJobPending, trainer.ReasonRestarting)
+	return l.SetState(trainer.TrainJobPending, trainer.ReasonRestarting)
 }
 
 // Finish makes the TrainJob Complete, or Failed because of its last failure.
 func (l *Life) Finish(state trainer.TrainJobState) *Life {
 	l.Job.Status.CompletionTime = new(l.now)
 	if state == trainer.TrainJobFailed {
-		return l.setState(state, l.Job.Status.LastFailure.Reason)
+		return l.SetState(state, l.Job.Status.LastFailure.Reason)
 	}
 
-	return l.setState(state, "AllJobsCompleted")
+	return l.SetState(state, "AllJobsCompleted")
 }
 
 // Change returns the TrainJob, and what has changed since the last call.

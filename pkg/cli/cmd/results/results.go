@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/cli/cmdutil"
@@ -232,9 +233,12 @@ func (o *resultsOptions) selectDirectories(top *launch.Workdir, runs []transfer.
 
 	all := append(groupByDirectory(runs, jobs), jobs.listWaiting(runs)...)
 	var selected []directory
+	paths := sets.New[string]()
 	for _, d := range all {
-		if d.matches(selector) {
+		// A waiting run is going to write to a selected directory, whatever its own labels are.
+		if d.matches(selector) || paths.Has(d.path) {
 			selected = append(selected, d)
+			paths.Insert(d.path)
 		}
 
 		// A directory can fail to match only because its labels were in the damaged record.
@@ -261,6 +265,9 @@ func newRow(claim string, d directory, differences []string, metric string) desc
 	row := describe.Run[item]{Name: d.path, State: state, Metrics: map[string]string{}, MetricsWarning: newest.record.MetricsWarning}
 	row.Item = item{Workdir: claim + ":" + d.path, Name: newest.Name, State: state, Differences: differences, record: newest.record}
 	row.Item.isWaiting = d.isWaiting
+	if d.isWaiting {
+		row.Name = newest.Name + " in " + d.path // The directory can have another row.
+	}
 	row.IsUnfinished = newest.job.isUnfinished() || state == trainer.TrainJobRunning
 
 	switch state {

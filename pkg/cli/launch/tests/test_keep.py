@@ -96,7 +96,7 @@ class KeepTest(PodTest):
     def test_only_files_of_this_trainjob_count(self):
         self.run_pod("earlier", "echo old > earlier.pt")
         self.root.pack({"train.py": "uploaded"})
-        others = "mkdir -p nested/.trainjob __pycache__; touch nested/model __pycache__/a.pyc; touch -d yesterday unpacked"
+        others = "mkdir -p nested/.trainjob/code/other __pycache__; touch nested/model __pycache__/a.pyc; touch -d yesterday unpacked"
         self.drain(self.train("first", command=f"{others}; touch $TEST_ROOT/first-0; exec sleep 3600"))
         for path in self.root.dir.rglob("*"):
             path.chmod(path.stat().st_mode | 0o060)  # The kubelet does this for fsGroup.
@@ -201,6 +201,31 @@ class SelectTest(unittest.TestCase):
         shards = [File(f"out/shard-{index}", keep.LARGE_BYTES) for index in range(3)]
         files, crowded = keep.select([shards, *([File(f"samples/{index}/image", index)] for index in range(keep.MAX_FILES))])
         self.assertEqual((len(files), files[:3], crowded), (keep.MAX_FILES, shards, ["samples/0/", "samples/1/", "samples/2/"]))
+
+
+class DoubtTest(PodTest):
+    def restart(self, attempt, command, code=0):
+        return self.run_pod("a", command, code=code, env={"TRAINJOB_ATTEMPT": str(attempt)}, keepFiles=True)
+
+    def test_crash_that_a_shell_hides(self):
+        self.restart(1, "echo best > model; exit 1", 1)
+        self.restart(2, "exit 1", 1)
+        output = self.restart(3, "echo worse > model; python -c 'raise KeyError'; true")
+        self.assertRegex(output, r"(?s)To fetch an earlier copy: kubectl trainjob cp .*/2/kept .*files are kept.*has saved 1 file")
+        self.assertEqual([file.read_text() for file in self.root.dir.glob(".trainjob/starts/*/*/kept/model")], ["best\n"])
+
+    def test_backup_of_the_code(self):
+        self.restart(1, "mkdir out; cp -r .trainjob out; echo best > out/model; exit 1", 1)
+        self.assertIn("Copied 1 file (5 B)", self.restart(2, "exit 1", 1))
+
+    def test_metrics_from_a_stop(self):
+        stop = """trap 'echo {\\"loss\\":1} > metrics.json; exit 0' TERM; touch ready; while :; do sleep 0.05; done"""
+        pod = self.start("a", stop)
+        self.wait_until((self.root.dir / "ready").exists)
+        pod.terminate()
+        pod.communicate()
+        self.assertIn("metrics.json is ignored: it was written while training was being stopped", self.run_pod("a"))
+        self.assertNotIn("is ignored", self.run_pod("a", "touch metrics.json"))
 
 
 class SavedTest(PodTest):

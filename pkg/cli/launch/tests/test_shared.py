@@ -4,6 +4,7 @@ import shutil
 import subprocess
 import sys
 import unittest
+from unittest import mock
 
 from pods import PodTest, kill_all
 from test_packages import PRINT_VERSION, WHEEL, wheel
@@ -25,6 +26,11 @@ class RulesTest(unittest.TestCase):
             "torch  # https://example.com": False,
         }.items():
             self.assertEqual(has_url(f"numpy\n{line}"), expected, line)
+
+    @mock.patch("os.getcwd", return_value="/trainjob/workdir/run")
+    def test_wheels_on_the_claim(self, _):
+        for path, expected in {"wheels": False, "run-wheels": False, "run": True, "run/wheels": True, "x/../run/wheels": True}.items():
+            self.assertEqual(depends_on_upload(f"--find-links /trainjob/workdir/{path}\nnumpy", {}), expected, path)
 
     def test_variable_that_names_an_uploaded_file(self):
         for value, expected in {"pins.txt": True, "/trainjob/code/pins.txt": True, "/etc/pip/pins.txt": False, "": False}.items():

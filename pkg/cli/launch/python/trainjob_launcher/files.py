@@ -9,7 +9,7 @@ import time
 from typing import Any
 
 from . import log, result, saved
-from .starts import Starts
+from .starts import DOUBTFUL, STOPPED, SUCCEEDED, Starts
 
 # How long the exit waits for a listing, for the other pods if this one has found no files, and for the removal of the copies.
 LISTING_SECONDS = 3
@@ -25,13 +25,25 @@ def describe_copy(settings: dict[str, Any], path: pathlib.Path, copy: dict[str, 
     if copy["crowded"]:
         text += f"  The copy omits small files in {copy['crowded']}.\n"
 
-    name = settings["name"]
-    fetch = format_command(settings, "cp", f"{name}:{path}", f"../{name}-before-start-{path.parent.name}")
-    remove = format_command(settings, "exec", name, "--", "rm", "-r", str(path))
+    fetch = format_fetch(settings, path)
+    remove = format_command(settings, "exec", settings["name"], "--", "rm", "-r", str(path))
     return (
         f"{text}  To fetch the copy:  {fetch}\n  To remove it:       {remove}\n"
         "  It is removed when the run succeeds. If the script resumes, pass --retries, which skips the copy.\n"
     )
+
+
+def describe_earlier_copies(starts: Starts, settings: dict[str, Any], latest: pathlib.Path | None) -> str:
+    """The log of a later attempt must also lead to the copy that has the best checkpoint."""
+    with contextlib.suppress(OSError):
+        paths = [path.relative_to(starts.directory) for path in starts.list_copies() if path != latest]
+        return "".join(f"To fetch an earlier copy: {format_fetch(settings, path)}\n" for path in paths[-log.MAX_LISTED_NAMES :])
+    return ""
+
+
+def format_fetch(settings: dict[str, Any], path: pathlib.Path) -> str:
+    name = settings["name"]
+    return format_command(settings, "cp", f"{name}:{path}", f"../{name}-before-start-{path.parent.name}")
 
 
 def describe_refusal(settings: dict[str, Any], problem: str) -> str:
@@ -48,18 +60,22 @@ def format_command(settings: dict[str, Any], command: str, *args: str) -> str:
     return shlex.join(["kubectl", "trainjob", command, "-n", settings["namespace"], *args])
 
 
-def finish(starts: Starts, settings: dict[str, Any], succeeded: bool) -> str:
+def finish(starts: Starts, settings: dict[str, Any], succeeded: bool, is_doubtful: bool) -> str:
     """Records the end of this pod's command, and returns the last lines for the log. It does not wait long for a stalled volume."""
-    if result.call(lambda: starts.record_end(succeeded), log.FLUSH_SECONDS):
+    state = DOUBTFUL if is_doubtful else SUCCEEDED
+    if result.call(lambda: starts.record_end(state if succeeded else STOPPED), log.FLUSH_SECONDS):
         return ""
     if not succeeded:
         result.call(lambda: note_nothing_saved(starts, settings), 1)
         return ""
 
     lines: list[str] = []
+    notice = "The copies of the saved files are kept, because the output shows a crash\n"
+    if is_doubtful and starts.keeps_files:
+        result.call(lambda: lines.extend(notice for _ in starts.list_copies()[:1]), LISTING_SECONDS)
     if result.is_pod_zero():
         result.call(lambda: lines.append(describe_saved(starts, settings, wait=False)), LISTING_SECONDS)
-        if lines == [""]:
+        if lines[-1:] == [""]:
             result.call(lambda: lines.append(describe_saved(starts, settings, wait=True)), PEER_SECONDS + LISTING_SECONDS)
     result.call(starts.remove_copies_if_done, REMOVAL_SECONDS)
     return "".join(lines)
@@ -68,7 +84,7 @@ def finish(starts: Starts, settings: dict[str, Any], succeeded: bool) -> str:
 def describe_saved(starts: Starts, settings: dict[str, Any], wait: bool) -> str:
     """Without wait, it returns "" if there are no files while another pod may still write some."""
     deadline = time.monotonic() + PEER_SECONDS * wait
-    while not (is_final := starts.have_all_succeeded()) and time.monotonic() < deadline:
+    while not (is_final := starts.have_all_succeeded((SUCCEEDED, DOUBTFUL))) and time.monotonic() < deadline:
         time.sleep(0.1)
 
     count, size = saved.measure(starts.directory, starts.first_marker)

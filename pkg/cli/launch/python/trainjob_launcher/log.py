@@ -15,6 +15,8 @@ MAX_FILE_BYTES = 1 << 30
 MAX_BUFFER_BYTES = 16 << 20
 PIPE_BYTES = 1 << 20
 MAX_LISTED_NAMES = 10
+# What Python and the shells print if a process crashes.
+CRASH_SIGNS = (b"Traceback (most recent call last)", b"Segmentation fault", b"core dumped", b"Killed")
 F_SETPIPE_SZ = 1031  # The fcntl module has it only since Python 3.10.
 
 # After a small read, the pipes collect output for a moment. Waking up for each line would slow down the command.
@@ -52,6 +54,7 @@ class Copier:
         self.masks = {stream: mask.Stream(credentials) for stream in (1, 2)} if credentials else {}
         self.thread = threading.Thread(target=self.copy, daemon=True)
         self.unfinished = {1: b"", 2: b""}
+        self.shows_crash = False
         self.deadline = float("inf")
         self.pipes = {stream: os.pipe() for stream in (1, 2)}
         for _, writer in self.pipes.values():
@@ -111,6 +114,7 @@ class Copier:
         if self.file:
             lines, self.unfinished[stream] = split_unfinished_line(self.unfinished[stream] + data)
             self.file.append(lines)
+            self.shows_crash = self.shows_crash or any(sign in lines for sign in CRASH_SIGNS)
 
 
 def split_unfinished_line(data):

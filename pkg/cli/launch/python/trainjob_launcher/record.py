@@ -21,6 +21,7 @@ MAX_ATTEMPTS = 100
 # See record_reader.GONE_SECONDS.
 TOUCH_SECONDS = 5
 # The settings that the record repeats.
+CLOCK_TICK_SECONDS = 0.05
 DESCRIPTION = ("name", "id", "command", "commit", "modified", "image", "labels", "env", "nodes", "elastic", "processes", "gpus")
 
 
@@ -51,6 +52,17 @@ class Record:
                     self.write({"metrics": {}})
                 is_written = True
             time.sleep(TOUCH_SECONDS)
+
+    def note_stop(self, file: pathlib.Path, seconds: float) -> None:
+        """Remembers a metrics file that was written in the given time since SIGTERM, because it describes a half-trained model."""
+        os.utime(self.path)  # This reads the volume's clock.
+        written = file.stat().st_mtime
+        if written >= self.path.stat().st_mtime - seconds - CLOCK_TICK_SECONDS:
+            self.attempt["stoppedMetricsTime"] = written
+
+    def is_from_stop(self, file: pathlib.Path) -> bool:
+        attempts = record_reader.read(self.path).values.get("attempts", [])
+        return file.stat().st_mtime in (attempt.get("stoppedMetricsTime") for attempt in attempts)
 
     def finish(self, code: int, error: str, metrics: dict[str, float | str], warning: str) -> None:
         """Records the end of this attempt. error describes a crash that the exit code hides, and warning what the metrics lack."""

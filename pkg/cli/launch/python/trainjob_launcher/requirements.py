@@ -12,7 +12,8 @@ from collections.abc import Mapping
 
 NAME = r"[A-Za-z0-9][\w.-]*(?<!\.whl)(?<!\.zip)(?<!\.tar)(?<!\.tgz)(?<!\.gz)(?<!\.bz2)(?<!\.xz)\s*(\[[\w\s,.-]*\])?"
 URL = r"(\w+\+)?(https?|ssh|git)://\S+"
-OUTSIDE_OF_UPLOAD = rf"({URL}|/(?!trainjob/)\S+)"
+# depends_on_upload checks whether a path on the claim is in the working directory.
+OUTSIDE_OF_UPLOAD = rf"({URL}|/(?!trainjob/(?!workdir/))\S+)"
 MARKERS_AND_HASHES = r"(\s*;.*|(\s+--hash[=\s]\S+)*)"
 URL_LINE = rf"((-e|--editable)[=\s]*)?({NAME}\s*@\s*)?{URL}{MARKERS_AND_HASHES}"
 # The lines of a requirements file that plainly do not depend on an uploaded file.
@@ -37,7 +38,10 @@ def list_lines(text: str) -> list[str]:
 
 def depends_on_upload(text: str, environ: Mapping[str, str] = os.environ) -> bool:
     """Reports whether a requirements file or a variable of pip may refer to another file, such as a local project."""
-    paths = (path for name, value in environ.items() if re.fullmatch(FILE_VARIABLE, name) for path in value.split())
+    paths = [path for name, value in environ.items() if re.fullmatch(FILE_VARIABLE, name) for path in value.split()]
+    on_claim = re.findall(r"/trainjob/workdir/\S*", " ".join([*paths, *list_lines(text)]))
+    if any(f"{os.path.realpath(path)}/".startswith(f"{os.getcwd()}/") for path in on_claim):
+        return True
     if not all(re.fullmatch(OUTSIDE_OF_UPLOAD, path) for path in paths):
         return True
     return not all(any(re.fullmatch(pattern, line) for pattern in INDEPENDENT_LINES) for line in list_lines(text))

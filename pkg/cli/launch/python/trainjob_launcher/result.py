@@ -10,6 +10,7 @@ import json
 import os
 import pathlib
 import threading
+import time
 from typing import Any, Callable
 
 from . import log, metrics, record, record_reader, resumed
@@ -43,6 +44,7 @@ class Result:
         self.metrics: dict[str, float | str] = {}
         self.omitted: list[str] = []
         self.note = ""
+        self.stopped_at = 0.0  # The monotonic time of SIGTERM.
 
     def start(self) -> None:
         if self.record:
@@ -67,6 +69,8 @@ class Result:
                 warnings += self.report(earlier, values, self.omitted, self.note)
 
         if own := self.record:
+            if self.stopped_at:
+                call(lambda: own.note_stop(self.directory / self.file, time.monotonic() - self.stopped_at), 1)
             warning = shorten(warnings[0]) if warnings else ""
             problem = call(lambda: own.finish(code, crash, values, warning), log.FLUSH_SECONDS)
             if problem and succeeded:
@@ -80,6 +84,8 @@ class Result:
             if "metricsFile" in self.settings:
                 raise metrics.IgnoredError("it does not exist. Pod 0 must see the file before its command ends") from None
             return
+        if self.record and self.record.is_from_stop(self.directory / self.file):
+            raise metrics.IgnoredError("it was written while training was being stopped, and not again after the restart")
         self.metrics, self.note = resumed.correct(values, self.directory, self.settings)
 
     def report(self, earlier: bytes, values: dict[str, float | str], omitted: list[str], problem: str) -> list[str]:
@@ -108,6 +114,7 @@ class PeerResult:
 
     def __init__(self, directory: pathlib.Path, settings: dict[str, Any]) -> None:
         self.settings = settings
+        self.stopped_at = 0.0
         self.path = record_reader.get_marker_path(record.get_path(directory, settings), log.pod_name())
         self.creation = threading.Thread(target=self.create, daemon=True)
 

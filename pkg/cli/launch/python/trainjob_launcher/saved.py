@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from . import log
-from .enter import STATE
+from .enter import RUNS, STATE
+from .record_reader import list_names
 from .unpack import find_volumes
 
 SKIPPED = (STATE.name, log.DIRECTORY, "__pycache__")
@@ -47,7 +48,7 @@ def find(top: pathlib.Path, marker: pathlib.Path | None) -> Iterator[list[File]]
     while pending:
         parent = pending.pop()
         entries = list_entries(top / parent)
-        if parent and any(entry.name == STATE.name for entry in entries):
+        if parent and any(entry.name == STATE.name for entry in entries) and has_own_runs(top / parent, top):
             continue
 
         files = []
@@ -64,6 +65,11 @@ def find(top: pathlib.Path, marker: pathlib.Path | None) -> Iterator[list[File]]
                         files.append(File(name, info.st_size))
         if files:
             yield files
+
+
+def has_own_runs(nested: pathlib.Path, top: pathlib.Path) -> bool:
+    """Tells a nested working directory from a script's backup of its code, which includes the state of top."""
+    return not set(list_names(nested / RUNS)) <= set(list_names(top / RUNS))
 
 
 def list_entries(directory: pathlib.Path) -> list[os.DirEntry[str]]:

@@ -38,6 +38,8 @@ RUNNING = "running"
 STOPPING = "stopping"
 STOPPED = "stopped"
 SUCCEEDED = "succeeded"
+# The command has exited with code 0, but its output shows a crash, which a shell or a parent process can have hidden.
+DOUBTFUL = "doubtful"
 
 
 class Pod(NamedTuple):
@@ -102,7 +104,7 @@ class Starts:
                 return True
             if not any(pod.state == RUNNING for pod in pods):
                 # A short command can succeed in one pod before it has started in another.
-                return any(pod.state != SUCCEEDED or pod.name == self.pod.name for pod in pods)
+                return any(pod.state not in (SUCCEEDED, DOUBTFUL) or pod.name == self.pod.name for pod in pods)
 
             # A pod that was killed leaves its file, so only a sign of life shows that it is running.
             pulses = {phase: read_pulse(start / phase) for phase in (RUNNING, STOPPING)}
@@ -141,7 +143,7 @@ class Starts:
         (self.staging / "pods").mkdir(parents=True)
         description = {}
         if number:
-            earlier_bytes = sum(saved.measure(kept, None)[1] for kept in self.path.glob(f"[0-9]*/{KEPT}"))
+            earlier_bytes = sum(saved.measure(kept, None)[1] for kept in self.list_copies())
             copy = keep.Copy(self.directory, self.path / str(number) / MARKER, earlier_bytes)
             copy.write(self.staging / KEPT)
             description = {"files": len(copy.files), "bytes": copy.total_bytes, "crowded": log.abbreviate(copy.crowded)}
@@ -178,7 +180,7 @@ class Starts:
     def note_sigterm(self) -> None:
         self.phase = STOPPING
 
-    def record_end(self, succeeded: bool) -> None:
+    def record_end(self, state: str) -> None:
         self.phase = STOPPED
         self.is_known.wait()
         if not self.current:
@@ -186,22 +188,25 @@ class Starts:
             return
 
         pods = self.current / "pods"
-        (pods / ".".join(self.pod)).rename(pods / ".".join(self.pod._replace(state=SUCCEEDED if succeeded else STOPPED)))
+        (pods / ".".join(self.pod)).rename(pods / ".".join(self.pod._replace(state=state)))
 
-    def have_all_succeeded(self) -> bool:
+    def have_all_succeeded(self, states: tuple[str, ...] = (SUCCEEDED,)) -> bool:
         """Reports whether every pod of this attempt has recorded a success in the latest start. In doubt, it returns False."""
         if not self.current or not self.nodes or self.current.name != str(self.find_latest()):
             return False
 
         pods = [pod for pod in list_pods(self.current) if pod.attempt == self.pod.attempt]
-        succeeded = {pod.name for pod in pods if pod.state == SUCCEEDED}
+        succeeded = {pod.name for pod in pods if pod.state in states}
         return len(succeeded) >= self.nodes and all(pod.name in succeeded for pod in pods)
 
     def remove_copies_if_done(self) -> None:
         if self.keeps_files and self.have_all_succeeded():
             self.remove_temporary()
-            for kept in list(self.path.glob(f"[0-9]*/{KEPT}")):
+            for kept in self.list_copies():
                 self.remove(kept)
+
+    def list_copies(self) -> list[pathlib.Path]:
+        return sorted(self.path.glob(f"[0-9]*/{KEPT}"), key=lambda kept: int(kept.parent.name))
 
 
 def list_pods(start: pathlib.Path) -> list[Pod]:
