@@ -126,9 +126,10 @@ func TestUsageAroundAFailure(t *testing.T) {
 	stalled.SetState(trainer.TrainJobPending, "").Stop(time.Hour).Finish(trainer.TrainJobFailed)
 
 	deleted := train("deleted").Crash("n1", "Error").SetState(trainer.TrainJobPending, "").Stop(time.Hour).Change()
-	deleted.Summary.MarkDeleted(builders.Epoch.Add(90*time.Minute), history.DeletionReasonRequested)
+	deleted.Summary.MarkDeleted(builders.Epoch.Add(2*time.Hour), history.DeletionReasonRequested)
 
-	replaced := train("replaced").Crash("n1", "Error").Stop(0).Start(time.Hour).Wait(time.Hour).Stop(0).Finish(trainer.TrainJobFailed)
+	replaced := train("replaced").Crash("n1", "Error").Stop(0).SetState(trainer.TrainJobPending, trainer.ReasonRestarting)
+	replaced.Start(time.Hour).Wait(time.Hour).Stop(0).Finish(trainer.TrainJobFailed)
 	replaced.Job.Status.Lifecycle = nil
 
 	mustWrite(t, s, stalled.Change(), deleted, replaced.Change())

@@ -58,8 +58,10 @@ type sum struct {
 
 	groups map[string]*group
 	others *Row
-	total  Row
-	days   map[int64]*ledger.Seconds
+	// smallest is the last row that has been kept, once there are others.
+	smallest *Row
+	total    Row
+	days     map[int64]*ledger.Seconds
 
 	// These count the TrainJobs that have marked values, by cause.
 	unobserved, unlimited, unaccounted int
@@ -141,21 +143,34 @@ func (s *sum) add(key string, l *ledger.Ledger) error {
 	s.total.add(&row)
 	s.addDays(l)
 
-	if s.By == ByNode {
+	switch s.By {
+	case ByNode:
 		s.addFailures(key, failures, row.FailedAttemptsUncertain)
-	} else {
+	case ByTrainJob:
+		row.Key = key
+		s.addTrainJob(&row)
+	default:
 		s.group(key).add(&row)
 	}
 
-	// The row of a TrainJob is complete, so the smaller ones can be combined already.
-	if s.By == ByTrainJob && len(s.groups) > 2*s.Limit {
-		s.keepLargest()
-	}
 	if len(s.groups) > maxGroups {
 		return ErrTooManyGroups
 	}
 
 	return nil
+}
+
+// addTrainJob adds a row that is complete, so that the smaller ones can be combined already.
+func (s *sum) addTrainJob(row *Row) {
+	if s.smallest != nil && s.compare(row, s.smallest) > 0 {
+		s.others.add(row)
+		return
+	}
+
+	s.group(row.Key).add(row)
+	if len(s.groups) > 2*s.Limit {
+		s.smallest = &s.keepLargest()[s.Limit-1].Row
+	}
 }
 
 func (s *sum) overlapsGap(l *ledger.Ledger) bool {
@@ -208,18 +223,24 @@ func (s *sum) addFailures(namespace string, failures []ledger.Failure, isUncerta
 	}
 }
 
+// compare orders the rows of the report.
+func (s *sum) compare(a, b *Row) int {
+	// The failures without a node accuse no node, so they come last.
+	if s.By == ByNode && (a.Key == "" || b.Key == "") {
+		return strings.Compare(b.Key, a.Key)
+	}
+
+	bySize := cmp.Or(b.Namespaces-a.Namespaces, cmp.Compare(b.GPUSeconds.Total(), a.GPUSeconds.Total()), b.FailedAttempts-a.FailedAttempts)
+	if bySize != 0 {
+		return bySize
+	}
+
+	return strings.Compare(a.Key, b.Key)
+}
+
 // keepLargest moves the groups beyond the limit to others, and returns the rest in order.
 func (s *sum) keepLargest() []*group {
-	groups := slices.SortedFunc(maps.Values(s.groups), func(a, b *group) int {
-		// The failures without a node accuse no node, so they come last.
-		if s.By == ByNode && (a.Key == "" || b.Key == "") {
-			return cmp.Compare(b.Key, a.Key)
-		}
-
-		return cmp.Or(cmp.Compare(b.Namespaces, a.Namespaces), cmp.Compare(b.GPUHours, a.GPUHours),
-			cmp.Compare(b.FailedAttempts, a.FailedAttempts), cmp.Compare(a.Key, b.Key))
-	})
-
+	groups := slices.SortedFunc(maps.Values(s.groups), func(a, b *group) int { return s.compare(&a.Row, &b.Row) })
 	kept := min(len(groups), s.Limit)
 	for _, g := range groups[kept:] {
 		if s.others == nil {

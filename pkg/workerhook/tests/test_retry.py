@@ -132,7 +132,7 @@ class RetryTest(ShellTestCase):
 
     def test_both_tries_crash_before_an_evaluation(self):
         self.run_lines("X=$(echo raise)", "torchrun $1 train $X $X || torchrun $1 train $X $X --resume", "torchrun $1 evaluate succeed")
-        self.expect_result(0, error="ValueError: train 0", required=True)
+        self.expect_result(0, error="ValueError: train 1", required=True)
 
     @on_demand
     def test_evaluation_after_a_failed_fallback(self):

@@ -258,7 +258,7 @@ func TestBestDirectory(t *testing.T) {
 		},
 		"queued": {
 			setup:   func(c claim) { c.addJob("a", "a", trainer.TrainJobStatus{State: trainer.TrainJobSuspended}) },
-			wantRow: "a a Suspended", wantBest: loses, wantWarning: "these have not finished: a\n",
+			wantRow: "a a Suspended", wantBest: loses, wantWarning: "these have not finished: a in a\n",
 		},
 		"pod 0 has succeeded, and the TrainJob is running": {
 			setup: func(c claim) {

@@ -32,7 +32,7 @@ count(io, "open")
 count(builtins, "open")
 volume.TURN_SECONDS = float(os.environ.get("TURN_SECONDS", 3600))
 enter.execute = lambda *_: print(json.dumps(collections.Counter(calls)))
-main.start(root, pathlib.Path(directory), json.loads(settings), ["torchrun"])
+main.start(root, pathlib.Path(directory), json.loads(settings), ["torchrun"], None)
 """
 
 FILES = 400

@@ -59,7 +59,7 @@ def list_image_paths() -> list[str]:
 
 def list_installed() -> list[str]:
     """Returns the names and versions of the distributions that pip takes for installed."""
-    names = []
+    names: list[str] = []
     for path in filter(os.path.isdir, [*list_image_paths(), *os.environ.get("PYTHONPATH", "").split(os.pathsep)]):
         if os.access(path, os.R_OK):
             names += (name for name in os.listdir(path) if name.endswith((".dist-info", ".egg-info", ".egg-link")))

@@ -44,14 +44,16 @@ class Result:
         self.metrics: dict[str, float | str] = {}
         self.omitted: list[str] = []
         self.note = ""
-        self.stopped_at = 0.0  # The monotonic time of SIGTERM.
 
     def start(self) -> None:
         if self.record:
             threading.Thread(target=self.record.keep_alive, daemon=True).start()
 
-    def finish(self, code: int) -> list[str]:
-        """Returns the warnings for the log. A failed command has none, because its last line explains the failure."""
+    def finish(self, code: int, stopped_at: float | None) -> list[str]:
+        """Returns the warnings for the log. A failed command has none, because its last line explains the failure.
+
+        stopped_at is the monotonic time of SIGTERM.
+        """
         earlier = read_message(self.settings)
         crash = find_hidden_crash(earlier) if code == 0 else ""
         succeeded = code == 0 and not crash
@@ -69,8 +71,8 @@ class Result:
                 warnings += self.report(earlier, values, self.omitted, self.note)
 
         if own := self.record:
-            if self.stopped_at:
-                call(lambda: own.note_stop(self.directory / self.file, time.monotonic() - self.stopped_at), 1)
+            if stopped_at:
+                call(lambda: own.note_stop(self.directory / self.file, time.monotonic() - stopped_at), 1)
             warning = shorten(warnings[0]) if warnings else ""
             problem = call(lambda: own.finish(code, crash, values, warning), log.FLUSH_SECONDS)
             if problem and succeeded:
@@ -114,7 +116,6 @@ class PeerResult:
 
     def __init__(self, directory: pathlib.Path, settings: dict[str, Any]) -> None:
         self.settings = settings
-        self.stopped_at = 0.0
         self.path = record_reader.get_marker_path(record.get_path(directory, settings), log.pod_name())
         self.creation = threading.Thread(target=self.create, daemon=True)
 
@@ -126,7 +127,7 @@ class PeerResult:
             self.path.parent.mkdir(parents=True, exist_ok=True)
             self.path.touch()
 
-    def finish(self, code: int) -> list[str]:
+    def finish(self, code: int, _stopped_at: float | None) -> list[str]:
         """Returns the warnings for the log."""
         if code != 0 or find_hidden_crash(read_message(self.settings)):
             return []

@@ -67,6 +67,7 @@ class Starts:
         self.current: pathlib.Path | None = None
         self.is_known = threading.Event()
         self.phase = RUNNING
+        self.stopped_at: float | None = None
 
     def join(self) -> tuple[pathlib.Path, dict[str, Any]]:
         """Returns when the command can start, with the path of this start's copy, and its description or {}.
@@ -179,6 +180,7 @@ class Starts:
 
     def note_sigterm(self) -> None:
         self.phase = STOPPING
+        self.stopped_at = time.monotonic()
 
     def record_end(self, state: str) -> None:
         self.phase = STOPPED
