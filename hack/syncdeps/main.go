@@ -18,7 +18,6 @@ import (
 var (
 	// sharingModules use the root module's version of every library that they have in common.
 	sharingModules = []string{
-		"hack/chart",
 		"hack/cluster/coredns",
 		"hack/cluster/kubernetes",
 		"hack/tools",
