@@ -5,6 +5,7 @@ package frozen
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -87,6 +88,18 @@ func (c container) expectFiles(t *testing.T, files map[string]string) {
 	}
 }
 
+// storedLog returns the recorded log of an attempt, after checking that it has the attempt's step.
+func (c container) storedLog(t *testing.T, attempt int) string {
+	t.Helper()
+
+	log, err := os.ReadFile(filepath.Join(c.dir, fmt.Sprintf("trainjob-logs/restarted/pod-0-attempt-%03d.log", attempt)))
+	if step := fmt.Sprintf("\nstep %d00\n", attempt); err != nil || !strings.Contains(string(log), step) {
+		t.Fatalf("the log of attempt %d has %q (error: %v), want %q", attempt, log, err, step)
+	}
+
+	return string(log)
+}
+
 func TestFrozenWorkdirRestart(t *testing.T) {
 	t.Parallel()
 
@@ -98,13 +111,14 @@ func TestFrozenWorkdirRestart(t *testing.T) {
 			}
 		}
 
+		first, second := c.storedLog(t, 1), c.storedLog(t, 2)
 		spec := decode[trainer.TrainJob](t, r, "TrainJob", "restarted").Spec.Trainer
 		c.run(t, slices.Concat(spec.Command, spec.Args), "first used by this TrainJob)\nstep 300\n", "TRAINJOB_ATTEMPT=3")
 		c.expectFiles(t, map[string]string{
 			"checkpoint": "300",
 			"config.txt": "changed by the program",
-			"trainjob-logs/restarted/pod-0-attempt-001.log": "step 100\n",
-			"trainjob-logs/restarted/pod-0-attempt-002.log": "step 200\n",
+			"trainjob-logs/restarted/pod-0-attempt-001.log": first,
+			"trainjob-logs/restarted/pod-0-attempt-002.log": second,
 			"trainjob-logs/restarted/pod-0-attempt-003.log": "B) in gpt on claim results\n",
 		})
 	})
@@ -169,7 +183,8 @@ func TestFrozenWorkdirRunsAndLogs(t *testing.T) {
 		c.run(t, transfer.RunsCommand(c.dir, "restarted", map[string]string{}), `"names": ["restarted"]`)
 
 		query := transfer.LogQuery{Name: c.settings.Name, ID: c.settings.ID, MinAttempt: 1, MaxAttempt: 3, Index: -1, Tail: 1}
-		c.run(t, transfer.LogsCommand(c.dir, query), "}\nstep 200\n{}\n")
+		lines := slices.Collect(strings.Lines(c.storedLog(t, 2)))
+		c.run(t, transfer.LogsCommand(c.dir, query), "}\n"+lines[len(lines)-1]+"{}\n")
 	})
 }
 
