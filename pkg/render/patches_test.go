@@ -52,7 +52,7 @@ func TestPodSpecPatch(t *testing.T) {
 				ImagePullSecrets: []corev1.LocalObjectReference{{Name: "a"}, {Name: "b"}},
 			}},
 		"serviceAccountName clears the deprecated serviceAccount field": {
-			corev1.PodSpec{ServiceAccountName: "a", DeprecatedServiceAccount: "a"},
+			corev1.PodSpec{ServiceAccountName: "a", DeprecatedServiceAccount: "a"}, //nolint:staticcheck // A runtime can still set it.
 			trainer.PodSpecPatch{ServiceAccountName: new("b")},
 			corev1.PodSpec{ServiceAccountName: "b"}},
 		"termination grace period is replaced": {

@@ -29,9 +29,9 @@ func mergeResources(base, overrides *corev1.ResourceRequirements) {
 		_, setsLimit := overrides.Limits[name]
 		_, setsRequest := overrides.Requests[name]
 		if setsLimit && !setsRequest {
-			base.Requests[name] = limit.DeepCopy()
+			base.Requests[name] = limit
 		} else if setsRequest && !setsLimit {
-			base.Limits = mergeMaps(base.Limits, corev1.ResourceList{name: request.DeepCopy()})
+			base.Limits = mergeMaps(base.Limits, corev1.ResourceList{name: request})
 		}
 	}
 }

@@ -78,7 +78,6 @@ func validateKueueLimits(job *trainer.TrainJob, set render.KueuePodSet) *field.E
 // resource, and so does each ResourceClaimTemplate.
 func addRequests(total corev1.ResourceList, pod *corev1.PodSpec, count int64) {
 	add := func(name corev1.ResourceName, quantity resource.Quantity) {
-		quantity = quantity.DeepCopy()
 		quantity.Mul(count)
 		quantity.Add(total[name])
 		total[name] = quantity

@@ -17,9 +17,9 @@ import (
 // occupy starts the TrainJob "first", which runs until the claim has the file "done".
 func (p *largeProject) occupy(flags ...string) *plugin.Command {
 	p.job = "first"
-	args := append(flags, "--nodes=1", "--workdir=results:first", "--", "./check.sh; until test -e ../done; do sleep 0.1; done")
+	flags = append(flags, "--nodes=1", "--workdir=results:first", "--", "./check.sh; until test -e ../done; do sleep 0.1; done")
 
-	return p.run(args...).WaitFor("got first")
+	return p.run(flags...).WaitFor("got first")
 }
 
 // expectUploadBeside uploads an edit while first leaves no capacity, and lets both TrainJobs complete.

@@ -64,21 +64,26 @@ func (s *sum) explain(r *Report, coverage history.Coverage) {
 		note("Retention may have deleted the records of TrainJobs that were deleted until %s.", formatTime(purged))
 	}
 
-	var unwatched int64
-	canHideTrainJobs := false
-	for _, gap := range s.gaps {
-		seconds := max(min(gap.End.Unix(), s.until)-max(gap.Start.Unix(), s.since, coverage.Start.Unix()), 0)
-		unwatched += seconds
-		canHideTrainJobs = canHideTrainJobs || (seconds > 0 && gap.End.Sub(gap.Start) > maxTracedGap)
-	}
+	unwatched, canHideTrainJobs := s.unwatched(coverage)
 	if canHideTrainJobs {
 		markRows(all)
 	}
 	if unwatched > 0 {
 		r.Total.mark()
 		note("The history server was not watching for %s of the period, and can have missed whole TrainJobs then.",
-			timeline.FormatDuration(time.Duration(unwatched)*time.Second))
+			timeline.FormatDuration(unwatched))
 	}
+}
+
+// unwatched returns the part of the period that is in gaps, and whether one of them is too long to be traced.
+func (s *sum) unwatched(coverage history.Coverage) (total time.Duration, canHideTrainJobs bool) {
+	for _, gap := range s.gaps {
+		seconds := max(min(gap.End.Unix(), s.until)-max(gap.Start.Unix(), s.since, coverage.Start.Unix()), 0)
+		total += time.Duration(seconds) * time.Second
+		canHideTrainJobs = canHideTrainJobs || (seconds > 0 && gap.End.Sub(gap.Start) > maxTracedGap)
+	}
+
+	return total, canHideTrainJobs
 }
 
 func countTrainJobs(n int) string {
