@@ -10,7 +10,10 @@ import collections
 # - location is its line of code.
 # - idle_seconds is the time since one of its collectives last started or finished.
 # - error summarizes the exception that it is handling, or is None.
-Report = collections.namedtuple("Report", "rank pod_index joined waiting communicating location idle_seconds error")
+# - preceding is the collective before the one that it waits in, and the line that called it, or None.
+Report = collections.namedtuple(
+    "Report", "rank pod_index joined waiting communicating location idle_seconds error preceding", defaults=[None]
+)
 
 # rank and pod_index identify the suspect, and are None if they are unknown. stop is true if the deadline has passed.
 # location is the result of stuck_at for the suspect, or None.
@@ -75,9 +78,9 @@ class Snapshot:
             return None
         return [report.rank for report in blocked], f"rank {blocked[0].rank} is blocked at {stuck_at(blocked[0])}"
 
-    def mismatched_collective(self):
+    def mismatched_collective(self, earlier=()):
         calls = collections.defaultdict(lambda: collections.defaultdict(list))
-        for report in self.waiters:
+        for report in [*earlier, *self.waiters]:
             group, number, name = report.waiting
             if number is not None:
                 calls[group, number][name].append(report)
@@ -85,6 +88,11 @@ class Snapshot:
             if len(by_name) > 1:
                 return self.disagreement(by_name.values())
         return None
+
+    def extra_collective(self):
+        """NCCL can finish a process's call with the data of the others' different one. That process then waits in its next call."""
+        known = [report for report in self.waiters if report.preceding]
+        return self.mismatched_collective([report._replace(waiting=report.preceding[0], location=report.preceding[1]) for report in known])
 
     def disagreement(self, parties):
         """Suspects the smallest party, or all processes if there is a tie."""
@@ -99,9 +107,10 @@ class Snapshot:
     def no_response(self):
         if not self.silent:
             return None
+        waiter = self.waiters[0]
         return self.silent, (
-            f"{describe_ranks(self.silent)} did not respond while rank {self.waiters[0].rank} waited in "
-            f"{self.waiters[0].waiting[2]} (stopped, holding the GIL, unreachable, or busy in another process group)"
+            f"{describe_ranks(self.silent)} did not respond while rank {waiter.rank} waited in {waiter.waiting[2]} at {waiter.location} "
+            "(finished, stopped, holding the GIL, unreachable, or busy in another process group)"
         )
 
     def busy_sender(self):
@@ -151,6 +160,7 @@ def diagnose(reports, world_size):
         or snapshot.no_response()
         or snapshot.busy_sender()
         or snapshot.communicating_member()
+        or snapshot.extra_collective()
         or snapshot.deadlock_between_groups()
         or snapshot.member_with_other_count()
         or snapshot.everyone_waits()

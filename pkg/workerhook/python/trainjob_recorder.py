@@ -41,6 +41,14 @@ def read_entries(dumps: dict[str, Any], groups: Iterable[str]) -> tuple[dict[str
     return joined, sorted(unfinished, key=lambda entry: (entry["is_p2p"], entry["time_created_ns"]))
 
 
+def find_preceding(dumps: dict[str, Any], entry: Entry) -> Entry | None:
+    """Returns the collective before that of an entry in its group. It returns None for a batch, whose entries have several names."""
+    wanted = (entry["pg_id"], entry["collective_seq_id"] - 1, False)
+    entries = next(dump["entries"] for dump in dumps.values() if entry in dump.get("entries", []))
+    found = [other for other in entries if (other["pg_id"], other["collective_seq_id"], other["is_p2p"]) == wanted]
+    return found[0] if len(found) == 1 and not found[0]["profiling_name"].endswith("coalesced") else None
+
+
 def is_open(entry: Entry) -> bool:
     return entry["retired"] is False and entry["state"] != "completed"
 

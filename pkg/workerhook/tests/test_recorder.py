@@ -12,7 +12,7 @@ from cluster import SOURCE
 sys.path.insert(0, str(SOURCE))
 import trainjob_torch
 from trainjob_diagnosis import Report, diagnose
-from trainjob_recorder import read_entries
+from trainjob_recorder import find_preceding, read_entries
 
 DONE, PENDING, CAPTURED = "done", "pending", "captured"
 
@@ -49,9 +49,9 @@ class Group:
             self.completed = number
         return self
 
-    def all_reduce(self, state=DONE):
+    def all_reduce(self, state=DONE, name="all_reduce"):
         self.collectives += 1
-        return self.finish("all_reduce", self.collectives, state)
+        return self.finish(name, self.collectives, state)
 
     def send(self, state=DONE):
         self.sends += 1
@@ -75,9 +75,12 @@ class Group:
 
     def report(self, rank=0):
         status = {"last_enqueued_collective": self.enqueued, "last_completed_collective": self.completed}
-        joined, unfinished = read_entries({"nccl": {"pg_status": {"0": status}, "entries": self.entries}}, ["0"])
+        dumps = {"nccl": {"pg_status": {"0": status}, "entries": self.entries}}
+        joined, unfinished = read_entries(dumps, ["0"])
         waiting = trainjob_torch.operation_of(unfinished[0]) if unfinished else None
-        return Report(rank, rank, joined, waiting, False, f"train.py:{rank}", 60, None)
+        earlier = find_preceding(dumps, unfinished[0]) if unfinished and waiting.number else None
+        preceding = earlier and [trainjob_torch.operation_of(earlier), "train.py:9"]
+        return Report(rank, rank, joined, waiting, False, f"train.py:{rank}", 60, None, preceding)
 
 
 class RecorderTest(unittest.TestCase):
@@ -108,6 +111,20 @@ class RecorderTest(unittest.TestCase):
         for name, group in cases.items():
             with self.subTest(name):
                 self.assertIsNone(group.report().waiting)
+
+    def test_extra_collective_that_has_finished(self):
+        groups = [Group().all_reduce() for _ in range(3)]
+        groups[1].all_reduce(name="broadcast")
+        reports = [group.all_reduce(PENDING).report(rank) for rank, group in enumerate(groups)]
+        message = "rank 1 called broadcast at train.py:9, but ranks 0 and 2 called all_reduce at train.py:0"
+        self.assertEqual(diagnose(reports, 3), (1, message))
+
+    def test_process_that_is_only_ahead_is_not_a_suspect(self):
+        calls = {"all_reduce": Group.all_reduce, "uneven gather": Group.uneven_gather}
+        for name, call in calls.items():
+            with self.subTest(name):
+                groups = [call(Group(), PENDING), call(Group()).all_reduce(PENDING), call(Group(), PENDING)]
+                self.assertIsNone(diagnose([group.report(rank) for rank, group in enumerate(groups)], 3)[0])
 
     def test_recorded_dumps(self):
         """The file has the counters and the last seven entries of rank 0 of two, with PyTorch 2.11 on an NVIDIA H200."""
