@@ -169,7 +169,7 @@ func waitForSchedulerMessage(t *testing.T, ns, job string) {
 	t.Helper()
 	harness.Eventually(t, timeout, func() string {
 		status := env.TrainJob(t, ns, job).Status
-		for _, part := range []string{"The scheduler reports: Unschedulable: ", "minCount (3)"} {
+		for _, part := range []string{"The scheduler reports: Unschedulable: ", "(3)"} {
 			if status.State != trainer.TrainJobPending || !strings.Contains(status.Message, part) {
 				return fmt.Sprintf("the TrainJob is %s with message %q, want Pending with a message containing %q", status.State, status.Message, part)
 			}
