@@ -26,12 +26,15 @@ const (
 	sweepRuns          = 4
 )
 
+// edits is the number of runs with and without requirements. The start of one pod varies by more than their difference.
+const edits = 7
+
 // packagesSample is the result of one requirements file. The times are those until the script's first line, in seconds.
 type packagesSample struct {
 	Plugin string
 	// First is for a run that installs the requirements.
 	First float64
-	// With and Without are for a run after an edit, in a new directory.
+	// With and Without are the medians for a run after an edit, in a new directory.
 	With    float64
 	Without float64
 	// Installations counts those of a sweep whose requirements are new.
@@ -85,15 +88,23 @@ func (p *packagesProject) measure(ctx context.Context) (s packagesSample, _ erro
 	if err == nil {
 		s.First, err = timeEdit(requirements)
 	}
-	if err == nil {
-		s.Without, err = timeEdit()
-	}
-	if err == nil {
-		s.With, err = timeEdit(requirements)
+	var with, without [edits]float64
+	for i := range edits {
+		if err == nil {
+			without[i], err = timeEdit()
+		}
+		if err == nil {
+			with[i], err = timeEdit(requirements)
+		}
 	}
 	if err := errors.Join(err, p.renewRequirements()); err != nil {
 		return s, err
 	}
+
+	slices.Sort(with[:])
+	slices.Sort(without[:])
+	log.Printf("with --requirements: %.2f, without: %.2f", with, without)
+	s.With, s.Without = with[edits/2], without[edits/2]
 
 	sweep := "sweep-" + rand.Text()
 	errs := make([]error, sweepRuns)
