@@ -53,12 +53,12 @@ func (c *checker) allocation() allocation {
 	}
 
 	if requested := max(a.expected, c.ClaimedGPUs); requested > 0 && files > requested {
-		// A sandbox can have the device files of GPUs that it cannot use.
-		a.seesOtherGPUs = c.listedGPUs != requested || len(devices) > 0
 		a.distinct = requested
 		if len(devices) > 0 && !strings.HasPrefix(devices[0], "MIG-") {
 			a.own = devices
 		}
+		// A sandbox can have the device files of GPUs that it cannot use.
+		a.seesOtherGPUs = a.own != nil || c.listedGPUs != requested
 	}
 
 	return a

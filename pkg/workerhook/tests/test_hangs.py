@@ -115,6 +115,17 @@ class HangTest(TrainingTestCase):
         self.start("dist.broadcast(tensor, 0) if rank == 2 else dist.all_reduce(tensor)  # fault", deadline=DEADLINE)
         self.expect_stop(2, 1, f"rank 2 called broadcast at {self.line_of('# fault')} in <module>, but ranks 0, 1 and 3")
 
+    def test_extra_collective_that_has_finished(self):
+        # Gloo finishes a collective without data at once, as NCCL can one that differs from the others' call.
+        script = """
+            torch.optim.SGD([torch.ones(1, requires_grad=True)], lr=1)
+            if rank == 1:
+                dist.all_reduce(torch.ones(0))  # fault
+            dist.barrier()
+        """
+        self.start(script, pods=1, processes=3, deadline=SHORT_DEADLINE)
+        self.expect_stop(1, 0, f"rank 1 called all_reduce at {self.line_of('# fault')} in <module>, but ranks 0 and 2 called barrier")
+
     @on_demand
     def test_subgroups(self):
         # Rank 3 has joined the most collectives, and rank 2 is missing from the group in which the most ranks wait.
